@@ -68,6 +68,32 @@ groups:
         annotations:
           summary: "The clock of {{ $labels.instance }} differs by {{ $value | humanizeDuration }} from the leader's or the database's."
 
+  - name: actorum-conflict-store
+    rules:
+      - alert: ActorumPartition
+        expr: actorum_conflict_store_reachable == 0
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} cannot reach {{ $labels.peer }}. If both run, their writes can conflict."
+      - alert: ActorumReplicationLag
+        expr: actorum_conflict_store_lag_seconds > 60 and actorum_conflict_store_reachable == 1
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} and {{ $labels.peer }} have not completed a comparison for {{ $value | humanizeDuration }}."
+      - alert: ActorumPeerClockSkew
+        expr: abs(actorum_conflict_store_clock_skew_seconds) > 1
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "The clocks of {{ $labels.instance }} and {{ $labels.peer }} differ by {{ $value | humanizeDuration }}. In mode lww, that loses writes."
+      - alert: ActorumKeyLimit
+        expr: actorum_conflict_store_key_memory_ratio > 0.9
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} is at {{ $value | humanizePercentage }} of its limit for keys. Enlarge its heap."
+
   - name: actorum-postgres
     rules:
       - alert: ActorumNoLease

@@ -44,6 +44,8 @@ export type Summary = {
   readonly removedTs: number | null;
   /** Whether it lacks the space for new items of its peers. */
   readonly isFull: boolean;
+  /** Its wall clock, in milliseconds since 1970. */
+  readonly wallMs: number;
   /** The number of its items. */
   readonly size: number;
 };

@@ -13,7 +13,7 @@ import type { Entry, ListOptions, ReadOptions, Target, WatchOptions } from './re
 import { getEntry, keyPathOf, listEntries, textOf, toEntry } from './reads.ts';
 import { RequestFailed } from './request-failed.ts';
 import type { ServedReply } from './responses.ts';
-import { listSiblings, readSiblings, type Siblings } from './siblings.ts';
+import { listSiblings, readSiblings, type Siblings, type SiblingsListOptions } from './siblings.ts';
 import { checkArguments, checkResult } from './signatures.ts';
 import { type Transaction, type TransactionResult, transact } from './transaction.ts';
 import { Watch } from './watch.ts';
@@ -195,7 +195,7 @@ export class Cluster<A extends Machines = Machines> {
    * Like {@link Cluster.list}, but returns all the siblings of each key in the conflict store.
    * @see {@link Cluster.siblings}
    */
-  listSiblings<T = unknown>(options: ListOptions = {}): List<Siblings<T>> {
+  listSiblings<T = unknown>(options: SiblingsListOptions = {}): List<Siblings<T>> {
     checkArguments('listSiblings', { options });
     return new List(() => listSiblings<T>(this.#connection, options));
   }

@@ -45,7 +45,7 @@ export type {
 } from './ref.ts';
 export type { FailureDetails, Refusal } from './request-failed.ts';
 export { type Issue, RequestFailed } from './request-failed.ts';
-export type { Siblings } from './siblings.ts';
+export type { Siblings, SiblingsListOptions } from './siblings.ts';
 export type {
   ActorSnapshot,
   DeadLetter,

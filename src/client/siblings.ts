@@ -17,6 +17,11 @@ export type Siblings<T> = {
   readonly context: string;
 };
 
+export type SiblingsListOptions = ListOptions & {
+  /** Returns only the keys that have several values. */
+  readonly conflicts?: boolean;
+};
+
 export async function readSiblings<T>(
   connection: ClientConnection,
   key: string,
@@ -31,10 +36,11 @@ export async function readSiblings<T>(
 
 export async function* listSiblings<T>(
   connection: ClientConnection,
-  { prefix = '', ...options }: ListOptions,
+  { prefix = '', conflicts, ...options }: SiblingsListOptions,
 ): AsyncGenerator<Siblings<T>, void> {
   const request = { type: 'listSiblings', key: prefix, path: '/kv' };
-  for await (const { items } of pagesOf<Siblings<T>>(connection, request, { prefix }, options)) {
+  const query = { prefix, conflicts: conflicts ? 'true' : undefined };
+  for await (const { items } of pagesOf<Siblings<T>>(connection, request, query, options)) {
     checkMode(request.type, prefix, connection);
     yield* items;
   }

@@ -290,7 +290,7 @@ export const checkArguments = createChecker({
   merge: takes({ key: PATH_SEGMENT, combine: FUNCTION }, { ...COPIES, ...CALL }),
   siblings: takes({ key: PATH_SEGMENT }, CALL),
   list: LIST,
-  listSiblings: LIST,
+  listSiblings: takes({}, { ...conditions({ prefix: KEY_PART, conflicts: BOOLEAN }), ...PAGE }),
   watch: takes(
     {
       target: v.lazy((target) =>

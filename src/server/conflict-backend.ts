@@ -7,10 +7,17 @@ import { parseBody } from './actors/model/bodies.ts';
 import { addRefusal, addResource, type OpenBackend, type RouteContext } from './http/route-context.ts';
 import { conflictOperations } from './http/route-schemas.ts';
 import { addConflictRoutes, whenDurable } from './routes/conflict-routes.ts';
-import { addDiskMetrics, addFormatMetrics, addPeerMetrics, createMetricHelpers } from './routes/metrics.ts';
+import {
+  addDiskMetrics,
+  addFormatMetrics,
+  addGossipMetrics,
+  addPeerMetrics,
+  createMetricHelpers,
+} from './routes/metrics.ts';
 import { addTraceRoute } from './routes/trace-route.ts';
 import type { UserCode } from './running-node.ts';
 import type { ConflictNode } from './stores/conflict/conflict-node.ts';
+import { describePeers, describeStatus } from './stores/conflict/status.ts';
 import { malformed, notSupported, operationFailed, unavailable } from './util/http-error.ts';
 
 const NO_ACTORS = 'the conflict store runs no actors; start a cluster without --workload for those';
@@ -82,6 +89,9 @@ export function conflictBackend(
       gauge('conflict_store_ready', '1 if the node has caught up with its cluster', () =>
         node.obstacle === null ? 1 : 0,
       );
+      gauge('conflict_store_conflicts', 'Keys with several values', () => node.conflictCount);
+      gauge('conflict_store_key_memory_ratio', 'Used share of the heap for keys', () => node.keyMemoryRatio);
+      addGossipMetrics(registry, () => describePeers(node));
       addDiskMetrics(registry, () => node.disk?.use);
       latencies('disk_sync_duration_seconds', 'Duration of disk syncs', node.syncs);
       addFormatMetrics(registry, format);
@@ -122,5 +132,6 @@ function addNodeRoutes(routes: RouteContext, node: ConflictNode): void {
   const everybody = { GET: null } as const;
   addResource(routes, '/health', { GET: health }, everybody);
   addResource(routes, '/ready', { GET: ready }, everybody);
+  addResource(routes, '/status', { GET: () => describeStatus(node) });
   addResource(routes, '/members', { GET: members, POST: changeMembers }, { POST: 'admin' });
 }

@@ -113,6 +113,7 @@ function isSummary(value: unknown): boolean {
     isListOf(value.clock, isEvent) &&
     typeof value.isFilled === 'boolean' &&
     typeof value.isFull === 'boolean' &&
+    typeof value.wallMs === 'number' &&
     (value.removedTs === null || typeof value.removedTs === 'number') &&
     isCount(value.size)
   );

@@ -150,6 +150,7 @@ export class ConflictStoreReplica implements Replica {
         timers: this.#ports.timers,
         send: (to, body) => this.#send({ to, body }),
         nowMs: this.#ports.nowMs,
+        wallMs: () => Math.floor(this.#ports.wallMs()),
         summarize: () => ({ isFilled: this.#isFilled, removedTs: this.#timestamps.removedTs }),
         hasRoomFor: options.store.hasRoomFor ?? (() => true),
         onSync: ({ removedTs }) => this.#raiseRemovedTs(removedTs),
@@ -384,6 +385,11 @@ export class ConflictStoreReplica implements Replica {
   /** Whether a key has a value or a tombstone. */
   has(mode: Mode, name: string): boolean {
     return this.#gossip.items.has(itemId(mode, name));
+  }
+
+  /** Whether a key has several values in version-vector mode. */
+  hasConflict(name: string): boolean {
+    return this.#gossip.items.hasConflict(name);
   }
 
   /** Yields the keys that have a value in the given mode, as canonical JSON, in no particular order. */

@@ -2,14 +2,15 @@ import type { Subject } from 'rxjs';
 import type { VersionVector } from '../../../machines/clocks/version-vector.ts';
 import type { Item } from '../../../machines/conflict-store/items.ts';
 import { type GossipEffect, gossipMachine } from '../../../machines/gossip/gossip.machine.ts';
-import type {
-  Content,
-  Findings,
-  GossipMessage,
-  MessageOf,
-  Metadata,
-  Span,
-  Summary,
+import {
+  type Content,
+  type Findings,
+  type GossipMessage,
+  isNothing,
+  type MessageOf,
+  type Metadata,
+  type Span,
+  type Summary,
 } from '../../../machines/gossip/messages.ts';
 import { type Json, sameJson } from '../../../machines/json.ts';
 import { type ActorStep, ChartActor, emit, listen } from '../../runtime/chart-actor.ts';
@@ -57,6 +58,8 @@ export type GossipHost = {
   send(to: string, body: { readonly [name: string]: Json }): void;
   /** Monotonic time in milliseconds. */
   nowMs(): number;
+  /** Milliseconds since 1970. */
+  wallMs(): number;
   /** The parts of this node's summary that its replica keeps. */
   summarize(): Pick<Summary, 'isFilled' | 'removedTs'>;
   hasRoomFor(growth: Growth): boolean;
@@ -103,6 +106,11 @@ type Peer = {
   needsUrgentSync: boolean;
   synced: PeerProgress['synced'];
   size: number;
+  /** When a comparison that either node had started was last complete. */
+  comparedMs: number;
+  /** The wall clock at the start of this node's latest round. */
+  openedWallMs: number;
+  clockSkewMs: number;
   space: PeerProgress['space'];
   /** Whether this node has declined an item in its latest round with the peer. */
   wasDeclined: boolean;
@@ -199,8 +207,9 @@ export class Gossip {
   /** The state of the exchange with each other member. */
   get progress(): PeerProgress[] {
     return this.#otherMembers.map((name) => {
-      const { lastHeardMs, synced, size, space } = this.#peers.get(name)!;
-      return { name, contact: this.#assessContact(lastHeardMs), synced, size, space };
+      const { lastHeardMs, synced, size, space, comparedMs, clockSkewMs } = this.#peers.get(name)!;
+      const lagMs = this.#host.nowMs() - comparedMs;
+      return { name, contact: this.#assessContact(lastHeardMs), synced, size, space, lagMs, clockSkewMs };
     });
   }
 
@@ -251,6 +260,9 @@ export class Gossip {
       needsUrgentSync: false,
       synced: null,
       size: 0,
+      comparedMs: this.#host.nowMs(),
+      openedWallMs: 0,
+      clockSkewMs: 0,
       space: 'free',
       wasDeclined: false,
       patience: 1,
@@ -445,6 +457,7 @@ export class Gossip {
       case 'gossip.hello':
         return this.#handleHello(peer, message);
       case 'gossip.synced':
+        peer.comparedMs = this.#host.nowMs();
         return this.clock.advance(message.clock);
       case 'gossip.push':
         this.#merge(message);
@@ -459,6 +472,8 @@ export class Gossip {
         const { round, step } = message;
         if (this.#isRefilling) return this.#postponeRound(peer);
         const { found } = this.#compare(message);
+        if (step === 0 && message.ranges[0]?.[0] === '' && isNothing(found))
+          peer.comparedMs = this.#host.nowMs();
         return emit(peer.actor.inbox, { type: 'step.asked', round, step, response: found });
       }
       case 'gossip.differ':
@@ -506,12 +521,16 @@ export class Gossip {
     };
   }
 
-  #handleSummary(peer: Peer, { round, summary, cut }: MessageOf<'gossip.differ'>): void {
+  #handleSummary(peer: Peer, { round, step, summary, cut }: MessageOf<'gossip.differ'>): void {
     const { sync } = peer;
     peer.size = summary.size;
     if (!summary.isFull) peer.space = 'free';
     else if (peer.space === 'free') peer.space = 'full';
     if (sync === null || round !== peer.actor.snapshot.context.round) return;
+    // The peer has read its clock between the request and the response, so a delay never counts as skew.
+    if (step === 1)
+      peer.clockSkewMs =
+        Math.max(0, summary.wallMs - this.#host.wallMs()) + Math.min(0, summary.wallMs - peer.openedWallMs);
     sync.peerSummary ??= summary;
     if (cut && summary.isFilled && !this.#isRefilling && this.#lacksData) this.#refillSource = peer;
     // A peer whose clock has gone back has lost data, so the ranges that are finished prove nothing.
@@ -538,6 +557,7 @@ export class Gossip {
     const mustWait = peer.wasDeclined || (this.#isRefilling && peer !== this.#refillSource);
     peer.wasDeclined = false;
     if (mustWait) return this.#postponeRound(peer);
+    peer.openedWallMs = this.#host.wallMs();
     peer.sync ??= new PeerSync(this.clock.vector);
     this.#send(peer, {
       type: 'gossip.compare',
@@ -555,6 +575,7 @@ export class Gossip {
     if (!sync.isComplete) return;
     peer.sync = null;
     peer.patience = 1;
+    peer.comparedMs = this.#host.nowMs();
     if (peer.synced !== 'filled') peer.synced = sync.peerSummary.isFilled ? 'filled' : 'unfilled';
     this.clock.advance(sync.peerSummary.clock);
     this.#host.onSync(sync.peerSummary);
@@ -605,6 +626,7 @@ export class Gossip {
           ...this.#host.summarize(),
           size: this.items.size,
           isFull: this.#isFull,
+          wallMs: this.#host.wallMs(),
         };
         return this.#send(peer, {
           type: 'gossip.differ',

@@ -89,6 +89,7 @@ export class Items {
   readonly #unsyncedItems = new Map<string, Lanes>();
   readonly #texts: ItemTexts;
   readonly #tombstoneIds = new Set<string>();
+  readonly #conflictIds = new Set<string>();
   #keyBytes = 0;
 
   constructor(texts: ItemTexts = new Map()) {
@@ -106,6 +107,11 @@ export class Items {
 
   get tombstoneIds(): ReadonlySet<string> {
     return this.#tombstoneIds;
+  }
+
+  /** Whether a key has several values. */
+  hasConflict(name: string): boolean {
+    return this.#conflictIds.size > 0 && this.#conflictIds.has(itemId('vv', name));
   }
 
   entry(name: string): LwwEntry | null {
@@ -151,6 +157,8 @@ export class Items {
     if (this.size > previousSize) this.#keyBytes += estimateKeyBytes(id);
     if (isTombstoneText(id, text)) this.#tombstoneIds.add(id);
     else this.#tombstoneIds.delete(id);
+    if (isConflictText(id, text)) this.#conflictIds.add(id);
+    else this.#conflictIds.delete(id);
   }
 
   isSyncStopped(id: string): boolean {
@@ -205,6 +213,11 @@ function isTombstoneText(id: string, text: string): boolean {
   if (parseKind(id) === 'lww') return !text.includes(',');
   // Versions that end with a vector have a value.
   return !text.endsWith(']]]]') && isTombstone(readItem(id, text));
+}
+
+function isConflictText(id: string, text: string): boolean {
+  // A version that another slot follows ends with these characters, but a value may contain them, too.
+  return parseKind(id) === 'vv' && text.includes(']]],["') && read(readVersions(text)).length > 1;
 }
 
 /** Reports whether the item is a tombstone, that is, a marker for a deleted key. */

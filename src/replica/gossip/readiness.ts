@@ -7,6 +7,10 @@ export type PeerProgress = {
   readonly synced: 'filled' | 'unfilled' | null;
   /** The number of its items, as it last reported. */
   readonly size: number;
+  /** The time since the two nodes last completed a comparison of all items, or since this node first knew the peer. */
+  readonly lagMs: number;
+  /** How far the peer's clock is at least ahead of this node's; negative if it is behind. */
+  readonly clockSkewMs: number;
   /** Whether it has reported a lack of space. `declining` if it has also left a round unfinished since. */
   readonly space: 'free' | 'full' | 'declining';
 };

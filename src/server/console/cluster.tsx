@@ -5,21 +5,19 @@ import { useMoves } from '../../ui/inspect/page/frames.tsx';
 import { Player } from '../../ui/inspect/page/player.ts';
 import { listenTo } from '../../ui/inspect/page/source.ts';
 import { FIRST_VIEW } from '../../ui/inspect/page/view.ts';
+import type { ConflictStatus } from '../stores/conflict/status.ts';
 import type { WorkersHealth } from '../stores/postgres/health.ts';
 import type { ClusterHealth } from '../stores/raft/health.ts';
 import { open, useResponse } from './api.ts';
 import { ConflictHealth, PostgresHealth, RaftHealth } from './health.tsx';
 import { NodeRecording } from './node-recording.ts';
 import { Problem } from './parts.tsx';
-import type { ConflictNodes, Health, RaftMembers } from './responses.ts';
+import type { Health, RaftMembers } from './responses.ts';
 
 /** The health of the cluster. On Raft, the live view follows below it. */
 export function ClusterScreen({ health: { node, store } }: { readonly health: Health }) {
   if (store === 'postgres') return <Polled<WorkersHealth> path="status" show={PostgresHealth} />;
-  if (store === 'conflict')
-    return (
-      <Polled<ConflictNodes> path="members" show={(nodes) => <ConflictHealth {...nodes} self={node} />} />
-    );
+  if (store === 'conflict') return <Polled<ConflictStatus> path="status" show={ConflictHealth} />;
   return (
     <>
       <Polled<ClusterHealth> path="status" show={RaftHealth} />

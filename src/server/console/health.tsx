@@ -1,9 +1,9 @@
 import type { ComponentChildren } from 'preact';
 import { tint } from '../../ui/inspect/page/labels.ts';
 import { counted, formatBytes, formatMs, formatNumber } from '../../util/format.ts';
+import type { ConflictStatus } from '../stores/conflict/status.ts';
 import type { DatabaseHealth, WorkerHealth, WorkersHealth } from '../stores/postgres/health.ts';
 import type { ClusterHealth, MemberHealth } from '../stores/raft/health.ts';
-import type { ConflictNodes } from './responses.ts';
 
 /** The health of a cluster: a verdict, what needs attention, and a card for each member or worker. */
 
@@ -32,21 +32,27 @@ export function PostgresHealth({ node, partitions, workers, database, warnings }
 }
 
 export function ConflictHealth({
-  nodes,
-  unreachable,
+  node,
   mode,
-  self,
-}: ConflictNodes & { readonly self: string }) {
-  const warnings = unreachable.map((node) => `${self} cannot reach ${node}; both keep accepting writes`);
+  keys,
+  conflicts,
+  keyMemoryRatio,
+  peers,
+  warnings,
+}: ConflictStatus) {
   return (
-    <Overview summary={`${counted(nodes.length, 'node')} in mode ${mode}`} warnings={warnings}>
-      {nodes.map((node) => (
-        <Card
-          key={node}
-          name={node}
-          isSelf={node === self}
-          tag={unreachable.includes(node) ? DOWN : ['reachable', 'good']}
-        />
+    <Overview summary={`${counted(1 + peers.length, 'node')} in mode ${mode}`} warnings={warnings}>
+      <Card name={node} isSelf tag={UP}>
+        <Fact name="Keys" share={Math.min(1, keyMemoryRatio)} isBad={keyMemoryRatio >= 1}>
+          {formatNumber(keys)} ({Math.round(100 * keyMemoryRatio)} % of the limit)
+        </Fact>
+        {mode === 'vv' ? <Fact name="Conflicts">{counted(conflicts, 'key')}</Fact> : null}
+      </Card>
+      {peers.map(({ id, isReachable, lagMs, clockSkewMs }) => (
+        <Card key={id} name={id} tag={isReachable ? UP : DOWN}>
+          <Fact name="Lag">{formatMs(lagMs)}</Fact>
+          <Fact name="Clock skew">{isReachable ? formatMs(Math.abs(clockSkewMs)) : null}</Fact>
+        </Card>
       ))}
     </Overview>
   );
@@ -82,6 +88,7 @@ function Overview({ summary, warnings, children }: OverviewProps) {
 }
 
 type Tag = readonly [text: string, colour: string];
+const UP: Tag = ['reachable', 'good'];
 const DOWN: Tag = ['unreachable', 'lost'];
 
 type CardProps = {

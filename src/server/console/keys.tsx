@@ -9,7 +9,6 @@ import { encoded, keyLink } from './places.ts';
 import type { Health, ListPage } from './responses.ts';
 
 const PAGE_SIZE = 20;
-/** For each page, a node of the conflict store visits all its keys. */
 const POLL_MS = 5000;
 const SHOWN_CHARACTERS = 80;
 
@@ -20,7 +19,9 @@ type Item = { readonly key: string; readonly value?: Json; readonly values?: rea
 export function KeysScreen({ health: { node, mode } }: { readonly health: Health }) {
   const [prefix, setPrefix] = useState('');
   const [afters, setAfters] = useState<readonly string[]>([]);
-  const path = `kv?prefix=${encoded(prefix)}&limit=${PAGE_SIZE}&after=${encodeParameter(afters.at(-1) ?? '')}`;
+  const [onlyConflicts, setOnlyConflicts] = useState(false);
+  const filter = onlyConflicts ? '&conflicts=true' : '';
+  const path = `kv?prefix=${encoded(prefix)}${filter}&limit=${PAGE_SIZE}&after=${encodeParameter(afters.at(-1) ?? '')}`;
   const { value: page, error } = useResponse<ListPage<Item, string>>(path, POLL_MS);
   const search = (
     <form
@@ -30,6 +31,18 @@ export function KeysScreen({ health: { node, mode } }: { readonly health: Health
         location.assign(keyLink(prefix));
       }}
     >
+      {mode === 'vv' ? (
+        <select
+          aria-label="selection"
+          onChange={({ currentTarget }) => {
+            setOnlyConflicts(currentTarget.value === 'conflicts');
+            setAfters([]);
+          }}
+        >
+          <option value="all">All keys</option>
+          <option value="conflicts">In conflict</option>
+        </select>
+      ) : null}
       <input
         aria-label="key or prefix"
         placeholder="key or prefix"

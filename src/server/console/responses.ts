@@ -43,11 +43,6 @@ export type RaftMembers = {
   readonly match?: { readonly [node: string]: number };
   readonly unreachable?: readonly string[];
 };
-export type ConflictNodes = {
-  readonly mode: string;
-  readonly nodes: readonly string[];
-  readonly unreachable: readonly string[];
-};
 
 /** `store` is left out by the Raft store, and only the conflict store has a `mode`. */
 export type Health = {

@@ -79,6 +79,12 @@ export function parseQuery<const Name extends string>(
   return query as never;
 }
 
+/** Parses a query parameter that is `true` or `false`. It is false if it is absent. */
+export function parseFlag(text: string | undefined, name: string): boolean {
+  if (text === undefined || text === 'true' || text === 'false') return text === 'true';
+  throw malformed(`${name} is ${JSON.stringify(text)}; it takes true or false`);
+}
+
 /** Returns the bytes of a query parameter, which need not be UTF-8. They are empty if the parameter is absent. */
 export function parseKeyParameter({ url }: FastifyRequest, name: string): Bytes {
   const decode = (text: string) =>

@@ -19,6 +19,7 @@ import { parseDeadline } from '../http/deadlines.ts';
 import { type Caller, unlessForbidden } from '../http/disclosure.ts';
 import {
   etag,
+  parseFlag,
   parseIdempotencyHeaders,
   parseIdempotencyKey,
   parseIndex,
@@ -333,11 +334,6 @@ function parseSelection(
     after,
     buildCursor: (position) => `${beforeMs}/${position}`,
   };
-}
-
-function parseFlag(text: string | undefined, name: string): boolean {
-  if (text === undefined || text === 'true' || text === 'false') return text === 'true';
-  throw malformed(`${name} is ${JSON.stringify(text)}; it takes true or false`);
 }
 
 /**

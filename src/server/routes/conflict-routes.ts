@@ -10,7 +10,7 @@ import type { CopyRequest } from '../../replica/gossip/receipts.ts';
 import { takePage } from '../actors/actor-service.ts';
 import { parseBody } from '../actors/model/bodies.ts';
 import { parseDeadline } from '../http/deadlines.ts';
-import { parseKey, parseQuery, wantsEvents } from '../http/headers.ts';
+import { parseFlag, parseKey, parseQuery, wantsEvents } from '../http/headers.ts';
 import { addClientResource, type Handler, type RouteContext } from '../http/route-context.ts';
 import { ENVELOPE_BYTES, failure, parsePage } from '../http/route-helpers.ts';
 import { QUERIES } from '../http/route-schemas.ts';
@@ -146,9 +146,14 @@ async function deleteKey(node: ConflictNode, key: string, request: FastifyReques
 
 function listKeys(node: ConflictNode, prefix: string, request: FastifyRequest) {
   const { limit, after } = parsePage(request);
+  const selection = parseFlag(parseQuery(request, QUERIES.conflictKeys).conflicts, 'conflicts')
+    ? 'conflicts'
+    : 'all';
+  if (selection === 'conflicts' && node.mode === 'lww')
+    throw notSupported('conflicts=true needs --mode vv; in mode lww a key has only one value');
   checkCompleteness(node);
   function* all() {
-    for (const key of node.listKeys(prefix, after)) {
+    for (const key of node.listKeys(prefix, after, selection)) {
       const entry = node.mode === 'lww' ? node.entry(key) : null;
       if (entry === null) yield { key, ...readSiblings(node, key) };
       else yield { key, value: entry.value, ts: entry.ts };

@@ -9,6 +9,7 @@ import { splitName } from '../actors/model/record.ts';
 import type { Backlog } from '../actors/owner/ports.ts';
 import type { AuditLog } from '../http/audit-log.ts';
 import { listExpiries, type NodeCredentials } from '../http/credential-files.ts';
+import type { PeerStatus } from '../stores/conflict/status.ts';
 import { decodeDiskUse } from '../stores/raft/health.ts';
 import type { ServedNode } from '../stores/raft/served-node.ts';
 import type { PeerState } from '../transport/peer-transport.ts';
@@ -123,6 +124,33 @@ export function createMetricHelpers(registry: Registry) {
   };
 }
 
+/** Returns a function that registers a gauge or a counter with one value for each peer. */
+function createPeerMetrics<Peer extends { readonly id: string }>(
+  registry: Registry,
+  prefix: string,
+  peers: () => readonly Peer[],
+) {
+  return (Kind: typeof Gauge | typeof Counter, name: string, help: string, value: (peer: Peer) => number) =>
+    new Kind({
+      name: `actorum_${prefix}_${name}`,
+      help,
+      labelNames: ['peer'],
+      registers: [registry],
+      collect() {
+        this.reset();
+        for (const peer of peers()) this.inc({ peer: peer.id }, value(peer));
+      },
+    });
+}
+
+/** Registers the conflict store's metrics of its exchange with each other member. */
+export function addGossipMetrics(registry: Registry, peers: () => readonly PeerStatus[]): void {
+  const add = createPeerMetrics(registry, 'conflict_store', peers);
+  add(Gauge, 'reachable', '1 if this peer has responded recently', (peer) => Number(peer.isReachable));
+  add(Gauge, 'lag_seconds', 'Time since the last complete comparison', (peer) => peer.lagMs / 1000);
+  add(Gauge, 'clock_skew_seconds', "How far this peer's clock is ahead", (peer) => peer.clockSkewMs / 1000);
+}
+
 /** Registers the Raft store's metrics. `streams` returns the number of open watch streams. */
 export function addRaftMetrics(registry: Registry, node: ServedNode, streams: () => number): void {
   const { actors, notices, measurements } = node;
@@ -214,23 +242,7 @@ export function addPeerMetrics(
   peers: () => readonly PeerState[],
   matchOf?: (peer: PeerState) => number,
 ): void {
-  /** Registers a gauge or a counter with one value for each peer. */
-  const addPerPeer = (
-    Kind: typeof Gauge | typeof Counter,
-    name: string,
-    help: string,
-    value: (peer: PeerState) => number,
-  ) =>
-    new Kind({
-      name: `actorum_peer_${name}`,
-      help,
-      labelNames: ['peer'],
-      registers: [registry],
-      collect() {
-        this.reset();
-        for (const peer of peers()) this.inc({ peer: peer.id }, value(peer));
-      },
-    });
+  const addPerPeer = createPeerMetrics(registry, 'peer', peers);
   addPerPeer(Gauge, 'connected', '1 if this peer is connected', (peer) => (peer.isConnected ? 1 : 0));
   addPerPeer(Gauge, 'queue_bytes', 'Messages queued for this peer', (peer) => peer.waitingBytes);
   addPerPeer(Gauge, 'silence_seconds', 'Time since the last message', (peer) => (peer.silentMs ?? 0) / 1000);

@@ -126,7 +126,7 @@ describe('replicas that gossip', () => {
           const pairs = (nodes * (nodes - 1)) / 2;
           expect(sent.length).toBeGreaterThan(pairs * 2 * 12);
           expect(sent.length).toBeLessThan(pairs * 2 * 2 * 28);
-          for (const { text } of sent) expect(text.length).toBeLessThan(350);
+          for (const { text } of sent) expect(text.length).toBeLessThan(390);
         },
       ),
       { seed: 2, numRuns: SOAK ? 12 * MORE : 5 },

@@ -415,3 +415,17 @@ describe.each(MODES)('a full node in mode %s', (mode) => {
     expect(transfers).toBeLessThan(50);
   });
 });
+
+it('a node measures the lag of each peer, and takes no delay for clock skew', () => {
+  const cluster = new Operated('lww');
+  cluster.networkFaults = { ...cluster.networkFaults, delayMs: [20, 80] };
+  cluster.offsetsMs.set('n3', 10_000);
+  cluster.run(3000);
+  cluster.cutOff('n3');
+  cluster.run(8000);
+  const [n2, n3] = cluster.replica('n1').peers;
+  expect(n2?.clockSkewMs).toBe(0);
+  expect(n2?.lagMs).toBeLessThan(500);
+  expect(n3?.clockSkewMs).toBeCloseTo(10_000, -3);
+  expect(n3?.lagMs).toBeCloseTo(8000, -3);
+});

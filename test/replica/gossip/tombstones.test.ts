@@ -81,7 +81,7 @@ describe('a tombstone', () => {
     expect(new Set(all.sent.map((one) => bodyOf(one).type))).toEqual(
       new Set(['gossip.compare', 'gossip.differ']),
     );
-    expect(Math.max(...all.sent.map(({ text }) => text.length))).toBeLessThan(300);
+    expect(Math.max(...all.sent.map(({ text }) => text.length))).toBeLessThan(340);
   });
 
   it('is kept until its grace period has passed on the slowest clock', () => {

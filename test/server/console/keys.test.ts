@@ -61,6 +61,17 @@ describe.skipIf(executable === null)('the keys of the console', () => {
     await shows('main', 'in mode vv');
   });
 
+  it('selects the keys in conflict, and counts them', async () => {
+    const cluster = await openKey({ mode: 'vv' }, 'milk', 'tea');
+    await cluster.put('settled', 1);
+    await page.goBack();
+    await shows('td a', 'settled');
+    await page.getByLabel('selection').selectOption('conflicts');
+    await expect.poll(() => page.locator('td a').allInnerTexts(), PATIENT).toEqual([KEY]);
+    await page.getByRole('link', { name: 'Cluster' }).click();
+    await shows('[data-member] dd', '1 key');
+  });
+
   it('shows a key of mode lww', async () => {
     await openKey({ mode: 'lww' }, 'milk');
     await lights('lww-register.live');

@@ -32,3 +32,19 @@ tests:
       - { series: 'actorum_raft_is_leader{job="actorum", instance="n1"}', values: 1x20 }
     promql_expr_test:
       - { expr: *critical, eval_time: 4m, exp_samples: [] }
+
+  - name: a partition of the conflict store raises one alert, and a restart none
+    interval: 15s
+    input_series:
+      - { series: 'up{job="actorum", instance="n1"}', values: 1x60 }
+      - { series: 'actorum_conflict_store_reachable{instance="n1", peer="n2"}', values: 1 0 0 1x5 0x50 }
+      - { series: 'actorum_conflict_store_lag_seconds{instance="n1", peer="n2"}', values: 0x8 0+15x50 }
+    promql_expr_test:
+      - {
+          expr: &firing 'count by (alertname, peer) (ALERTS{alertstate="firing"})',
+          eval_time: 30s,
+          exp_samples: [],
+        }
+      - expr: *firing
+        eval_time: 12m
+        exp_samples: [{ labels: '{alertname="ActorumPartition", peer="n2"}', value: 1 }]

@@ -170,6 +170,46 @@ describe('mode vv', () => {
   });
 });
 
+describe('an operator', () => {
+  it('lists and counts the keys in conflict, also at a peer and after a restart', async () => {
+    const [n1, n2] = await startPair();
+    // This value looks like the end of a stored version.
+    const value = [[[[1]]], ['x']];
+    for (const key of ['a', 'a', 'p/1', 'p/1', 'p/2', 'p/3', 'p/3', 'p/4', 'p/4', 'p/5', 'p/5'])
+      await ask(n1, `PUT /kv/${key}`, value);
+    await ask(n1, 'PUT /kv/p/3', 1, withContext(await ask(n1, 'GET /kv/p/3')));
+    await ask(n1, 'DELETE /kv/p/4', undefined, withContext(await ask(n1, 'GET /kv/p/4')));
+    await n1.stop();
+    for (const node of [await startConflictNode(n1.options), n2]) {
+      await awaitReady(node);
+      const client = connect(node.url, { deadlineMs: PATIENT.timeout });
+      const listed = await client.listSiblings({ prefix: 'p/', conflicts: true });
+      client.close();
+      expect(listed.map(({ key }) => key)).toEqual(['p/1', 'p/5']);
+      expect((await ask(node, 'GET /kv?conflicts=true&after=a&limit=1')).body.next).toBe('p/1');
+      expect((await ask(node, 'GET /status')).body).toMatchObject({ keys: 6, conflicts: 3 });
+    }
+  });
+
+  it('is warned of a wrong clock and of a lost peer, and gets all documented metrics', async () => {
+    const [first, second] = await pair();
+    const [n1, n2] = await Promise.all([
+      startConflictNode(first),
+      startConflictNode({ ...second, clockOffsetMs: -3_600_000 }),
+    ]);
+    const readWarnings = async () => (await ask(n1, 'GET /status')).body.warnings;
+    await expect.poll(readWarnings, PATIENT).toEqual([expect.stringMatching(/clock of n2 is .* behind/)]);
+    await n2.stop();
+    await expect.poll(readWarnings, PATIENT).toContain('n1 cannot reach n2; both keep accepting writes');
+    const metrics = await (await fetch(`${n1.url}/metrics`)).text();
+    expect(metrics).toContain('actorum_conflict_store_reachable{peer="n2"} 0');
+    expect(metrics).toMatch(/^actorum_conflict_store_clock_skew_seconds\{peer="n2"\} -3[56]\d\d\b/m);
+    const pages = ['examples/alerts.yml', 'docs/monitoring.md'].map((file) => readFileSync(file, 'utf8'));
+    for (const name of pages.join().match(/actorum_conflict_store_\w+/g)!)
+      expect(metrics).toContain(`# TYPE ${name} `);
+  });
+});
+
 describe('mode lww', () => {
   it('is the default, stamps writes with the skewed clock, and refuses a context', async () => {
     const node = await startConflictNode({ mode: undefined, clockOffsetMs: -86_400_000 });
@@ -178,6 +218,7 @@ describe('mode lww', () => {
     expect(ts).toBeGreaterThan(before / 1000 - 86_401);
     expect(ts).toBeLessThan(Date.now() / 1000 - 86_399);
     expect((await ask(node, 'PUT /kv/k', 2, { 'actorum-context': 'x' })).body.text).toContain('--mode vv');
+    expect((await ask(node, 'GET /kv?conflicts=true')).body.text).toContain('--mode vv');
     expect(await ask(node, 'GET /kv/k')).toEqual({ status: 200, body: { a: 1 } });
     expect((await ask(node, 'DELETE /kv/k')).status).toBe(200);
     expect((await ask(node, 'GET /kv/k')).status).toBe(404);

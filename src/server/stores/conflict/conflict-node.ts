@@ -86,6 +86,8 @@ export class ConflictNode {
   readonly #clusterName: string;
   /** The keys that have a value, in UTF-8 order. The replica keeps its items in the order of their hashes. */
   readonly #keys = sortedMap<string>();
+  /** Those of them that have several values. */
+  readonly #conflicts = sortedMap<string>();
   /** Maps the message id of each pending request to its completion callback. */
   readonly #open = new TransientMap<number, (outcome: ClientOutcome) => void>();
   #lastId = 0;
@@ -157,8 +159,11 @@ export class ConflictNode {
   #index(name: string, hasValue: boolean): void {
     const key: unknown = fromJson(name);
     if (typeof key !== 'string') return;
-    if (hasValue) this.#keys.set(toSortable(key), key);
-    else this.#keys.delete(toSortable(key));
+    const sortable = toSortable(key);
+    if (hasValue) this.#keys.set(sortable, key);
+    else this.#keys.delete(sortable);
+    if (this.#replica.hasConflict(name)) this.#conflicts.set(sortable, key);
+    else this.#conflicts.delete(sortable);
   }
 
   /** Logs why the node is not ready whenever the reason changes, and then that it is ready. */
@@ -239,7 +244,7 @@ export class ConflictNode {
    */
   changeMembers(add: readonly string[], remove: readonly string[]): string | null {
     const { metadata } = this.#replica;
-    const isRunning = (name: string) => name === this.id || this.#isConnected(name);
+    const isRunning = (name: string) => name === this.id || this.isConnected(name);
     if (!this.hasMetCluster) return `${this.id} has not connected to its cluster yet; ask another member`;
     for (const name of add) {
       if (this.nodes.includes(name) || isRunning(name)) continue;
@@ -265,7 +270,7 @@ export class ConflictNode {
     const isDone = () => replica.peers.some(({ synced }) => synced !== null);
     const hasReceiver = () =>
       replica.metadata.hasEverBeenMember(this.id) &&
-      replica.peers.some(({ name, contact }) => contact !== 'unreachable' && this.#isConnected(name));
+      replica.peers.some(({ name, contact }) => contact !== 'unreachable' && this.isConnected(name));
     replica.resync();
     while (!isDone() && hasReceiver() && monotonicMs() < endMs) await sleep(POLL_MS);
     if (isDone()) return;
@@ -273,7 +278,7 @@ export class ConflictNode {
     emit(this.#streams.notices, { kind: 'unreplicated writes', text });
   }
 
-  #isConnected(name: string): boolean {
+  isConnected(name: string): boolean {
     return this.#transport.peers().some(({ id, isConnected }) => id === name && isConnected);
   }
 
@@ -301,11 +306,25 @@ export class ConflictNode {
 
   /** Why the node has no space for a client's write or deletion; null if it has. Check this before `request`. */
   findShortage(key: string, hasValue: boolean): string | null {
-    const isAtLimit = this.#replica.keyBytes >= MAX_KEY_BYTES.clients;
+    const isAtLimit = this.keyMemoryRatio >= 1;
     return this.#findShortage({
       addsKey: isAtLimit && !this.#replica.has(this.mode, canonical(key)),
       hasValue,
     });
+  }
+
+  /** Why the node refuses some writes for lack of space; null if it refuses none. */
+  get shortage(): string | null {
+    return this.#findShortage({ addsKey: true, hasValue: true });
+  }
+
+  /** The used share of the heap that clients may fill with keys. */
+  get keyMemoryRatio(): number {
+    return this.#replica.keyBytes / MAX_KEY_BYTES.clients;
+  }
+
+  get conflictCount(): number {
+    return this.#conflicts.size;
   }
 
   get openRequests(): number {
@@ -373,9 +392,10 @@ export class ConflictNode {
    * Yields the keys that have a value, in UTF-8 order. End the iteration before the next write.
    * @param after the last key of the previous page, or null for the first page
    */
-  *listKeys(prefix: string, after: string | null): Generator<string, void> {
+  *listKeys(prefix: string, after: string | null, selection: 'all' | 'conflicts'): Generator<string, void> {
     const start = after !== null && toSortable(after) > toSortable(prefix) ? after : prefix;
-    for (const [, key] of this.#keys.entries(toSortable(start))) {
+    const keys = selection === 'all' ? this.#keys : this.#conflicts;
+    for (const [, key] of keys.entries(toSortable(start))) {
       if (!key.startsWith(prefix)) return;
       if (key !== after) yield key;
     }
