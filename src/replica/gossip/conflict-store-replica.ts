@@ -377,6 +377,10 @@ export class ConflictStoreReplica implements Replica {
     return this.#gossip.items.size;
   }
 
+  get isWaitingForDisk(): boolean {
+    return !this.#outputQueue.isClear;
+  }
+
   /** The estimated heap that the keys take. */
   get keyBytes(): number {
     return this.#gossip.items.keyBytes;

@@ -82,10 +82,10 @@ function isMeeting(readiness: Readiness): boolean {
   return readiness.state === 'syncing' && readiness.total === 0;
 }
 
-/** Throws an `HttpError` 503 if the node knows that it is outside its cluster, where its data would stay stale. */
+/** Throws an `HttpError` 503 if the node knows that it is outside its cluster, or if its disk hangs. */
 function checkMembership(node: ConflictNode): void {
   const { state } = node.readiness;
-  if (state === 'outside' || state === 'foreign' || state === 'refused')
+  if (state === 'outside' || state === 'foreign' || state === 'refused' || node.isDiskHung)
     throw unavailable(`${node.obstacle}`);
 }
 

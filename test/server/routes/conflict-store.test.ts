@@ -11,6 +11,7 @@ import type { OpenedDisk } from '../../../src/replica/replica.ts';
 import { adminCommand } from '../../../src/server/cli/admin.ts';
 import { readServeOptions } from '../../../src/server/cli/serve.ts';
 import type { NodeOptions } from '../../../src/server/index.ts';
+import { DurableDisk } from '../../../src/storage/durable-disk.ts';
 import { createAuthority } from '../../support/certificates.ts';
 import { freePorts } from '../../support/ports.ts';
 import { isInstalled } from '../../support/programs.ts';
@@ -382,6 +383,26 @@ describe('maintenance', () => {
     const node = await startConflictNode(n2.options);
     for (const path of ['/ready', '/kv', '/kv/k']) expect((await ask(node, `GET ${path}`)).status).toBe(503);
     await ask(node, 'PUT /kv/k', 'a');
+    expect(await readValues(node, 'k')).toEqual(['a']);
+  });
+
+  it('refuses new requests while its disk hangs', async () => {
+    const node = await startConflictNode();
+    await ask(node, 'PUT /kv/earlier', 1);
+    const sync = vi.spyOn(DurableDisk.prototype, 'sync').mockImplementation(() => {});
+    const pending = ask(node, 'PUT /kv/k', 'a');
+    try {
+      await expect.poll(async () => (await ask(node, 'GET /ready')).status, PATIENT).toBe(503);
+      expect(await ask(node, 'PUT /kv/k', 'b')).toMatchObject({ status: 503, body: { applied: false } });
+    } finally {
+      const calls = sync.mock.calls.map(([done], i) => ({
+        done,
+        disk: sync.mock.contexts[i] as DurableDisk<unknown>,
+      }));
+      sync.mockRestore();
+      for (const { disk, done } of calls) disk.sync(done);
+    }
+    expect((await pending).status).toBe(200);
     expect(await readValues(node, 'k')).toEqual(['a']);
   });
 

@@ -55,6 +55,8 @@ export type ConflictNodeOptions = ConflictSettings & {
 /** The client id of the requests that this process submits to its own replica. */
 const CLIENT = 'application';
 const DISK_CHECK_MS = 1000;
+/** A disk hangs if one sync outlasts this many checks. Unlike a duration, a count ignores pauses of the process. */
+const MAX_CHECKS_PER_SYNC = 5;
 /** The heap that keys may take before the node refuses new ones from clients, and from peers (decision 0126). */
 const MAX_KEY_BYTES = { clients: HEAP_LIMIT_BYTES / 4, peers: (3 * HEAP_LIMIT_BYTES) / 8 } as const;
 const POLL_MS = 20;
@@ -95,6 +97,7 @@ export class ConflictNode {
   /** Whether a key was deleted since the last disk check. */
   #hasDeleted = false;
   #isKeyLimitLogged = false;
+  #checksInSync = 0;
 
   constructor(options: ConflictNodeOptions) {
     const { id, nodes, clusterName, storage, space = null, transport, clockOffsetMs, ...settings } = options;
@@ -107,7 +110,10 @@ export class ConflictNode {
       wallMs: () => wallMs() + clockOffsetMs,
       timers: this.#timers,
       wire: this.#wire,
-      disk: timed(storage.disk, (ms) => this.syncs.next(ms)),
+      disk: timed(storage.disk, (ms) => {
+        this.#checksInSync = 0;
+        this.syncs.next(ms);
+      }),
     };
     const { incarnation, store: restored } = storage.restored;
     const hasRoomFor = (growth: Growth) => this.#findShortage(growth, MAX_KEY_BYTES.peers) === null;
@@ -205,7 +211,13 @@ export class ConflictNode {
 
   /** Why the node is not ready; null if it is. */
   get obstacle(): string | null {
+    if (this.isDiskHung)
+      return `the disk of ${this.id} does not complete a sync; check its volume, and use another node`;
     return this.#describe(this.readiness);
+  }
+
+  get isDiskHung(): boolean {
+    return this.#checksInSync > MAX_CHECKS_PER_SYNC;
   }
 
   #describe(readiness: Readiness): string | null {
@@ -285,6 +297,7 @@ export class ConflictNode {
   #watchDisk(space: DirectorySpace): void {
     this.#timers.set('disk', DISK_CHECK_MS, () => {
       this.#watchDisk(space);
+      this.#checksInSync = this.#replica.isWaitingForDisk ? this.#checksInSync + 1 : 0;
       this.disk?.tick();
       // Free the space of deleted keys now. Normally later writes trigger that, but a full disk rejects writes.
       if (this.#hasDeleted && this.disk?.use.isFull) void space.dropGarbage();
