@@ -451,6 +451,60 @@ export const MUTANTS: readonly Mutant[] = [
     test: 'test/server/routes/conflict-store.test.ts',
     title: 'deletes only the writes that the context covers',
   },
+  // A write replaces only the versions that its context covers.
+  {
+    name: 'gossip: a wildcard covers an event that only a context has named',
+    file: 'machines/register/versions.ts',
+    search: 'slot.version !== null || hasMerged(eventOf(slot))',
+    replace: 'true',
+    test: 'test/machines/register/versions.exhaustive.test.ts',
+    title: 'knows a sibling only from a context',
+  },
+  // Damage never becomes a response.
+  {
+    name: 'gossip: an outdated record is used',
+    file: 'src/replica/gossip/item-journal.ts',
+    search: ' || hash[0] !== high || hash[1] !== low',
+    replace: '',
+    test: 'test/replica/gossip/stored-values.test.ts',
+    title: 'a node stops without a result',
+  },
+  // A node reads its own latest writes from its disk.
+  {
+    name: 'gossip: a read misses the batch that is being committed',
+    file: 'src/storage/durable-disk.ts',
+    search: 'this.#committingDraft?.findItem(versions) ??',
+    replace: '',
+    test: 'test/storage/durable-disk.model.test.ts',
+    title: 'recovers from any crash to the state before or after the current batch',
+  },
+  // A node clock includes only what the node has merged.
+  {
+    name: 'gossip: a full node completes a sync without the declined items',
+    file: 'src/replica/gossip/gossip.ts',
+    search: 'peer.sync = null;\n      peer.wasDeclined = true;',
+    replace: 'peer.wasDeclined = true;',
+    test: 'test/replica/gossip/maintenance.test.ts',
+    title: 'gets the declined ones later',
+  },
+  // A refill outlasts its source.
+  {
+    name: 'gossip: an empty node waits for a lost source',
+    file: 'src/replica/gossip/gossip.ts',
+    search: ' && source.timedOut === null',
+    replace: '',
+    test: 'test/replica/gossip/maintenance.test.ts',
+    title: 'at whichever step of the copy',
+  },
+  // A confirmed copy is on a disk of its own.
+  {
+    name: 'gossip: a repeated receipt counts as another copy',
+    file: 'src/replica/gossip/receipts.ts',
+    search: 'peers.add(peer).size',
+    replace: 'peers.add(peer + peers.size).size',
+    test: 'test/replica/gossip/receipts.test.ts',
+    title: 'only when enough disks have it',
+  },
   // Nothing uncommitted is visible.
   {
     name: 'an event for an actor is acknowledged before its commit',

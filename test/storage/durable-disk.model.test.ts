@@ -75,6 +75,8 @@ class Incarnations {
 
   step(what: string, n: number, m: number): void {
     const { disk } = this.opened;
+    const id = NAMES[m % NAMES.length]!;
+    expect(disk.readItem(id)).toBe(this.#model.items.get(id) ?? null);
     switch (what) {
       case 'append':
         return this.#write({

@@ -247,8 +247,8 @@ describe.each(['lww', 'vv'] as const)('in mode %s', (mode) => {
   });
 
   it('acknowledges a change with copies when the peer has it, and otherwise says whether it was applied', async () => {
-    // With this interval, a peer counts as unreachable only after minutes.
-    const [n1, n2] = await startPair({ mode, gossipIntervalMs: 20_000 });
+    // With this interval, a peer counts as unreachable only after 20 seconds.
+    const [n1, n2] = await startPair({ mode, gossipIntervalMs: 2500 });
     const client = connect(n1.url, { deadlineMs: PATIENT.timeout });
     onTestFinished(() => client.close());
     const { context } = await client.put('k', 'a', { copies: 2 });
