@@ -37,9 +37,15 @@ async function buildPlayPage(build) {
     .filter((name) => name.startsWith('raft.') || actions.includes(`'./${name}'`))
     .sort()
     .map((name) => `${RAFT}/${name}`);
+  // The page shows no function of an action. Empty lines take its place, so that line numbers stay correct.
+  const guards = actions.slice(actions.indexOf(': guard('));
+  const readShown = (file) =>
+    readFileSync(file, 'utf8').replace(/^export function (\w+)\(.*?^\}$/gms, (code, name) =>
+      guards.includes(`.${name})`) ? code : code.replace(/.+/g, ''),
+    );
   const define = {
     RAFT_OVERVIEW,
-    RAFT_SOURCES: JSON.stringify(Object.fromEntries(files.map((file) => [file, readFileSync(file, 'utf8')]))),
+    RAFT_SOURCES: JSON.stringify(Object.fromEntries(files.map((file) => [file, readShown(file)]))),
   };
   // The page is also published without the package.
   const script = await bundleOf(build, `${PLAY}/main.tsx`, define, true);
