@@ -17,6 +17,7 @@ import { leaseMachine } from './server/lease.machine.ts';
 import { ownershipMachine } from './server/ownership.machine.ts';
 import { rywReadMachine } from './session/ryw-read.machine.ts';
 import { sessionMachine } from './session/session.machine.ts';
+import { tokenWaitMachine } from './session/token-wait.machine.ts';
 
 /** All charts, each with its purpose in one line. */
 export const catalogue = [
@@ -172,7 +173,7 @@ export const catalogue = [
     machine: sessionMachine,
     title: 'Session',
     purpose:
-      'The highest log index that one client has seen. It is the `last_write_index` of the next read, which must not return an older state.',
+      'What one client has seen: a log index, or a clock of the conflict store. Its next read must not return an older state.',
     sources: [
       'Terry et al. 1994, Session Guarantees for Weakly Consistent Replicated Data: read your writes, monotonic reads',
     ],
@@ -185,6 +186,15 @@ export const catalogue = [
     sources: [
       'Terry et al. 1994, Session Guarantees for Weakly Consistent Replicated Data: read your writes, monotonic reads',
       'Ongaro, thesis (2014) 6.4: the leader confirms a read with a majority, without the log',
+    ],
+  },
+  {
+    name: 'token-wait',
+    machine: tokenWaitMachine,
+    title: 'Token wait',
+    purpose: 'One request that waits until a node of the conflict store has seen its session token.',
+    sources: [
+      'Terry et al. 1994, Session Guarantees for Weakly Consistent Replicated Data: version vectors as tokens',
     ],
   },
   {
@@ -300,6 +310,13 @@ export type * from './server/ownership.machine.ts';
 export type * from './session/operations.ts';
 export type * from './session/ryw-read.machine.ts';
 export type * from './session/session.machine.ts';
+export type { ClockToken } from './session/token.ts';
+export type {
+  TokenVerdict,
+  TokenWaitContext,
+  TokenWaitEffect,
+  TokenWaitEvent,
+} from './session/token-wait.machine.ts';
 export { hasLog, WORKLOADS, type Workload } from './workloads.ts';
 export {
   durableActorMachine,
@@ -315,5 +332,6 @@ export {
   rywReadMachine,
   sessionMachine,
   siblingsRegisterMachine,
+  tokenWaitMachine,
   tombstoneMachine,
 };

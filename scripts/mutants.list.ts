@@ -825,7 +825,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'a write is repeated after a sleep in which the store has forgotten it',
-    file: 'src/client/connection.ts',
+    file: 'src/client/pool.ts',
     search: 'if (wallClockMs() > expiresAtMs) throw new Error(EXPIRED_WRITE);',
     replace: '',
     test: 'test/client/connect.test.ts',

@@ -1,24 +1,45 @@
 import { setup } from 'xstate';
 import { chartActions } from '../chart.ts';
+import { countOf, join, type VersionVector } from '../clocks/version-vector.ts';
+import { type ClockToken, isOtherCluster } from './token.ts';
 
 /**
  * The highest log index that one client has seen: the `last_write_index` of its next read. That read must not return an
  * older state. So the client reads its own writes, and never an older state than before (Terry et al., "Session
  * Guarantees for Weakly Consistent Replicated Data", 1994).
  *
- * `actorum/client` runs this chart for its own session. A node runs it as a virtual actor for each client that sends no
- * token.
+ * The conflict store has no log, so there the session is a version vector.
+ *
+ * `actorum/client` runs this chart for each of its sessions. A node runs it as a virtual actor for each client that
+ * sends no token.
  */
 export type SessionContext = {
-  /** The `last_write_index` of the next read; 0 in `fresh`. It never decreases. */
+  /** The `last_write_index` of the next read; 0 outside of `tracking`. */
   readonly lastSeenIndex: number;
+  /** The events that a node of the conflict store needs for the next read; null outside of `trackingClock`. */
+  readonly clock: ClockToken | null;
 };
 
-/** A reply with this index is sent to the client. */
-export type SessionEvent = { readonly type: 'index.shown'; readonly index: number };
+export type SessionEvent =
+  /** A reply with this index is sent to the client. */
+  | { readonly type: 'index.shown'; readonly index: number }
+  /** The conflict store has responded with `clock`, which takes the place of the events that the node has checked. */
+  | { readonly type: 'clock.shown'; readonly clock: ClockToken; readonly replaced: VersionVector }
+  /** The cluster has never issued the token, or has lost its writes. */
+  | { readonly type: 'token.refused' };
 
 /** Later reads of the client must see at least this index. */
 export type SessionEffect = { readonly type: 'token.advanced'; readonly index: number };
+
+/** Adds the token of a response. Concurrent calls may have added events that its node has not seen. */
+function mergeClocks(known: ClockToken | null, shown: ClockToken, replaced: VersionVector): ClockToken {
+  if (known === null || isOtherCluster(known.cluster, shown.cluster)) return shown;
+  const kept = known.events.filter(
+    ([actor, count]) => count > countOf(replaced, actor) && count > countOf(shown.events, actor),
+  );
+  const events = kept.length === 0 ? shown.events : join(kept, shown.events);
+  return { cluster: shown.cluster || known.cluster, events };
+}
 
 const { update, effects, guard } = chartActions<SessionContext, SessionEvent, SessionEffect>();
 
@@ -26,6 +47,10 @@ export const sessionMachine = setup({
   types: { context: {} as SessionContext, events: {} as SessionEvent, emitted: {} as SessionEffect },
   actions: {
     advance: update('index.shown', (_context, { index }) => ({ lastSeenIndex: index })),
+    mergeClock: update('clock.shown', (context, { clock, replaced }) => ({
+      clock: mergeClocks(context.clock, clock, replaced),
+    })),
+    forget: update(() => ({ lastSeenIndex: 0, clock: null })),
     announceToken: effects(({ lastSeenIndex }) => [{ type: 'token.advanced', index: lastSeenIndex }]),
   },
   guards: {
@@ -35,16 +60,29 @@ export const sessionMachine = setup({
 }).createMachine({
   id: 'session',
   description: 'The latest state that one client has seen.',
-  context: { lastSeenIndex: 0 },
+  context: { lastSeenIndex: 0, clock: null },
   initial: 'fresh',
   states: {
     fresh: {
       description: 'The client has seen nothing yet, so it may see any state.',
-      on: { 'index.shown': { guard: 'isNewer', target: 'tracking', actions: ['advance', 'announceToken'] } },
+      on: {
+        'index.shown': { guard: 'isNewer', target: 'tracking', actions: ['advance', 'announceToken'] },
+        'clock.shown': { target: 'trackingClock', actions: 'mergeClock' },
+      },
     },
     tracking: {
       description: 'The client has seen the state at an index, and must not see an older one.',
-      on: { 'index.shown': { guard: 'isNewer', actions: ['advance', 'announceToken'] } },
+      on: {
+        'index.shown': { guard: 'isNewer', actions: ['advance', 'announceToken'] },
+        'token.refused': { target: 'fresh', actions: 'forget' },
+      },
+    },
+    trackingClock: {
+      description: 'The client has seen events of the conflict store, and needs a node that has them.',
+      on: {
+        'clock.shown': { actions: 'mergeClock' },
+        'token.refused': { target: 'fresh', actions: 'forget' },
+      },
     },
   },
 });

@@ -66,7 +66,7 @@ const LONGEST_MS = 200;
 /** The request is made again after this time if a node has failed for one of its actors. */
 const RETRY_MS = 1000;
 
-const streamsOf = new WeakMap<ClientConnection, SharedStream[]>();
+const streamsOf = new WeakMap<ClientConnection['pool'], SharedStream[]>();
 
 /**
  * The snapshots of an actor, as nodes send them. The actors of a client share a few connections. When one breaks, each goes on
@@ -74,8 +74,8 @@ const streamsOf = new WeakMap<ClientConnection, SharedStream[]>();
  */
 export function followActor(connection: ClientConnection, actor: Followed): Observable<Json> {
   return new Observable((subscriber) => {
-    const streams = streamsOf.get(connection) ?? [];
-    streamsOf.set(connection, streams);
+    const streams = streamsOf.get(connection.pool) ?? [];
+    streamsOf.set(connection.pool, streams);
     const watcher: Watcher = {
       ...actor,
       serial: 0,
@@ -119,7 +119,7 @@ class SharedStream {
     this.#capacity = capacity;
     this.#connection = connection;
     // Streams are long. So each chooses its own node, and they spread over the cluster.
-    this.#nodes = new Nodes(connection.urls);
+    this.#nodes = new Nodes(connection.pool.urls);
   }
 
   get free(): number {
@@ -237,7 +237,7 @@ class SharedStream {
         watcher.since = line.cursor ?? snapshot.index;
         return watcher.next(snapshot);
       }
-      if (line.status === 410 && watcher.misses + 1 < this.#connection.urls.length) {
+      if (line.status === 410 && watcher.misses + 1 < this.#connection.pool.urls.length) {
         watcher.misses += 1;
         isMoving = true;
         throw new Error('another node may still have the snapshots');

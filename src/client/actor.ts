@@ -80,7 +80,7 @@ export class ClusterActor<M extends AnyStateMachine = AnyStateMachine> extends W
     const target = { key: `${type}/${id}`, path, actor: { type, id } };
     const observe = (demand: Demand, listeners: Listeners = {}) =>
       snapshotsOf<M>(connection, target, options.since, demand, listeners).pipe(
-        takeUntil(aborts(options.signal, connection.closed)),
+        takeUntil(aborts(options.signal, connection.pool.closed)),
       );
     super(observe);
     this.#emitted = new Observable<Emission<M>>((subscriber) =>
@@ -131,7 +131,7 @@ export class ClusterActor<M extends AnyStateMachine = AnyStateMachine> extends W
         send: (event, options) => this.send(event as never, options),
         changes: (listeners) =>
           skippingGaps<M>(connection, target, { since, base, replay, ...listeners }, snapshot.index).pipe(
-            takeUntil(aborts(this.#signal, connection.closed)),
+            takeUntil(aborts(this.#signal, connection.pool.closed)),
           ),
       },
       snapshot,

@@ -4,6 +4,7 @@ import type { ClusterNode } from './nodes.ts';
 import { after, nowMs } from './platform.ts';
 import type { ClusterRequest } from './request.ts';
 import { type RawResponse, refusal, toRawResponse } from './responses.ts';
+import { SESSION } from './wire/sessions.ts';
 
 /** The response to one attempt, or the error of `fetch`. */
 export type Exchanged = RawResponse | { readonly error: unknown };
@@ -214,8 +215,8 @@ async function readResponse(
     : toRawResponse(response, text);
 }
 
-function lengthOf({ request: { path, body = '' } }: Call): number {
-  return CALL_LENGTH + path.length + body.length;
+function lengthOf({ request: { path, headers, body = '' } }: Call): number {
+  return CALL_LENGTH + path.length + body.length + (headers?.[SESSION]?.length ?? 0);
 }
 
 function batchOf(calls: readonly Call[]): ClusterRequest {

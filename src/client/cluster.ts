@@ -3,14 +3,14 @@ import type { AnyStateMachine } from 'xstate';
 import { aborts } from '../util/abort.ts';
 import { ClusterActor } from './actor.ts';
 import { ActorList, type ActorListOptions } from './actor-list.ts';
-import type { ClientConnection } from './connection.ts';
+import { ClientConnection } from './connection.ts';
 import { KeyWatch, type KeyWatchOptions, type Synced, type WatchEntry } from './key-watch.ts';
 import { Lease, type LeaseOptions } from './lease.ts';
 import { List } from './list.ts';
 import { acquire, type Lock, type LockOptions } from './lock.ts';
 import { type CallOptions, type ChangeOptions, perform } from './perform.ts';
 import type { Entry, ListOptions, ReadOptions, Target, WatchOptions } from './reads.ts';
-import { getEntry, keyPathOf, listEntries, textOf, toEntry } from './reads.ts';
+import { getEntry, keyPathOf, listEntries, markStale, textOf, toEntry } from './reads.ts';
 import { RequestFailed } from './request-failed.ts';
 import type { ServedReply } from './responses.ts';
 import { listSiblings, readSiblings, type Siblings, type SiblingsListOptions } from './siblings.ts';
@@ -61,12 +61,33 @@ export class Cluster<A extends Machines = Machines> {
     this.#connection = connection;
   }
 
-  /**
-   * The session token: the highest index that this client has seen. Pass it to `connect(urls, { index })` to continue
-   * the session in another client or process.
-   */
+  /** The highest log index that this session has seen. Always 0 in the conflict store. */
   get index(): number {
-    return this.#connection.index;
+    const { token } = this.#connection;
+    return typeof token === 'number' ? token : 0;
+  }
+
+  /** The session token: all that this session has read or written, as a text that fits in a cookie without escapes. */
+  get token(): string {
+    return this.#connection.tokenText;
+  }
+
+  /**
+   * Starts or continues a session, whose reads reflect its earlier reads and writes (Terry et al. 1994). It shares this
+   * client's connections and batches, and needs no cleanup, so a web server can create one for each request.
+   *
+   * A call of the session fails with status 503 if no reachable node has seen the token. If the token is malformed, is
+   * from another cluster or names a lost write, a call fails with status 410, and the session starts again.
+   *
+   * @example
+   * const session = cluster.session(request.cookies.seen);
+   * await session.put('greeting', 'hello');
+   * response.cookie('seen', session.token);
+   * @param token the `token` of an earlier session, or a log index. Without one, the session is new
+   */
+  session(token?: string | number | null): Cluster<A> {
+    checkArguments('session', { token });
+    return new Cluster(new ClientConnection(this.#connection.pool, String(token ?? '')));
   }
 
   /**
@@ -197,7 +218,7 @@ export class Cluster<A extends Machines = Machines> {
    */
   listSiblings<T = unknown>(options: SiblingsListOptions = {}): List<Siblings<T>> {
     checkArguments('listSiblings', { options });
-    return new List(() => listSiblings<T>(this.#connection, options));
+    return new List((onStale) => listSiblings<T>(this.#connection, options, onStale));
   }
 
   /**
@@ -214,11 +235,12 @@ export class Cluster<A extends Machines = Machines> {
     options: CallOptions & Pick<WriteOptions, 'copies'> = {},
   ): Promise<Entry<T | undefined>> {
     checkArguments('merge', { key, combine, options });
-    const { values, context } = await readSiblings<T>(this.#connection, key, options);
+    const siblings = await readSiblings<T>(this.#connection, key, options);
+    const { values, context } = siblings;
     const value = await combine(values);
-    if (value === DELETE) return this.delete(key, { ...options, context });
+    if (value === DELETE) return markStale(await this.delete(key, { ...options, context }), siblings);
     checkResult('merge', { 'combine()': value });
-    return this.put(key, value, { ...options, context });
+    return markStale(await this.put(key, value, { ...options, context }), siblings);
   }
 
   /**
@@ -238,7 +260,7 @@ export class Cluster<A extends Machines = Machines> {
     checkArguments('update', { key, change, options });
     for (;;) {
       const entry = await this.get<T>(key, { ...options, consistency: 'linearizable' });
-      if (this.#connection.mode !== null) {
+      if (this.#connection.pool.mode !== null) {
         throw new RequestFailed(
           { type: 'update', key, applied: false, status: 400, node: undefined, attempts: 1 },
           'update needs conditional writes, which the conflict store does not have; use merge in mode vv, or put',
@@ -267,9 +289,12 @@ export class Cluster<A extends Machines = Machines> {
   list<T = unknown>(options: ListOptions = {}): List<Entry<T>> {
     checkArguments('list', { options });
     const connection = this.#connection;
-    return new List(async function* () {
-      for await (const { items } of listEntries<T>(connection, options))
-        yield* connection.mode === null ? items : items.map((item) => toEntry<T>('list', item));
+    return new List(async function* (onStale) {
+      for await (const page of listEntries<T>(connection, options)) {
+        if (page.stale) onStale();
+        if (connection.pool.mode === null) yield* page.items;
+        else yield* page.items.map((item) => markStale(toEntry<T>('list', item), page));
+      }
     });
   }
 
@@ -307,7 +332,7 @@ export class Cluster<A extends Machines = Machines> {
         return since === undefined ? watch.mirror() : watch.resume(since);
       }).pipe(
         filter((event) => markSynced || 'key' in event),
-        takeUntil(aborts(options.signal, connection.closed)),
+        takeUntil(aborts(options.signal, connection.pool.closed)),
       ),
     );
   }
@@ -360,9 +385,9 @@ export class Cluster<A extends Machines = Machines> {
     return new ActorList(this.#connection, type, options);
   }
 
-  /** Cancels all requests and watches. Later calls fail. */
+  /** Cancels all requests and watches, also those of its sessions. Later calls fail. On a session it has no effect. */
   close(): void {
-    this.#connection.close();
+    if (this.#connection.ownsPool) this.#connection.pool.close();
   }
 }
 

@@ -1,6 +1,7 @@
 import { Cluster } from './cluster.ts';
 import { ClientConnection } from './connection.ts';
 import { type ConnectOptions, settingsOf } from './options.ts';
+import { ConnectionPool } from './pool.ts';
 import { checkArguments } from './signatures.ts';
 import type { Machines } from './wire/machine-types.ts';
 
@@ -9,7 +10,8 @@ import type { Machines } from './wire/machine-types.ts';
  *
  * - Each operation is retried on other nodes until it succeeds or its deadline passes. Writes are still applied only
  *   once.
- * - Reads reflect all of this client's earlier writes and never go back in time, whichever node serves them.
+ * - Reads reflect all of this client's earlier writes and never go back in time, whichever node serves them. If
+ *   no reachable node of the conflict store can ensure that, the result has `stale: true`.
  *
  * @example
  * const cluster = connect(['https://n1:7070', 'https://n2:7070', 'https://n3:7070']);
@@ -26,7 +28,8 @@ export function connect<A extends Machines = Machines>(
 ): Cluster<A> {
   const given = [urls].flat();
   checkArguments('connect', { urls: given, options });
-  return new Cluster(new ClientConnection([...new Set(given.map(baseOf))], settingsOf(options)));
+  const pool = new ConnectionPool([...new Set(given.map(baseOf))], settingsOf(options));
+  return new Cluster(new ClientConnection(pool));
 }
 
 function homeUrl(): string {

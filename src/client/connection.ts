@@ -1,134 +1,63 @@
 import { Subject } from 'rxjs';
 import { createActor } from 'xstate';
 import { type SessionEvent, sessionMachine } from '../../machines/session/session.machine.ts';
-import { Batches } from './batches.ts';
-import { type ClusterNode, Nodes } from './nodes.ts';
-import type { ClientSettings } from './options.ts';
-import { after, nowMs, wallClockMs } from './platform.ts';
-import { type ClusterRequest, EXPIRED_WRITE } from './request.ts';
-import { RICH_JSON } from './wire/rich-json.ts';
-import { WriteSeries } from './write-series.ts';
+import { formatToken, parseToken, type SessionToken } from '../../machines/session/token.ts';
+import type { Consistency } from './options.ts';
+import type { ConnectionPool } from './pool.ts';
 
-/** The client asks the nodes for their roles at most so often. */
-const SEARCH_MS = 2000;
-
-/** What all requests of a client share: the nodes, the session, and the end. */
+/** One session on the connections of a client. Creating it sends nothing, and it needs no cleanup. */
 export class ClientConnection {
-  readonly urls: readonly string[];
-  readonly options: ClientSettings;
-  readonly nodes: Nodes;
-  readonly batches: Batches;
-  /** Called when the client is closed. A set costs less for each call than a listener of `closed`. */
-  readonly onClose = new Set<() => void>();
-  /** The mode of the conflict store, once a response has named it. Null for other stores. */
-  mode: string | null = null;
-  readonly #closing = new AbortController();
-  readonly #series: WriteSeries[] = [];
-  /** The chart of the session. It has the highest index that any response has shown. */
-  readonly session = createActor(sessionMachine).start();
-  /** The inbox of the session. */
+  readonly pool: ConnectionPool;
+  /** Whether this is the session of `connect`, which alone may close the pool. */
+  readonly ownsPool: boolean;
+  /** The default for reads. */
+  readonly consistency: Consistency;
+  /** A malformed token, until a call has reported it. */
+  malformedToken: string | null = null;
+  readonly #session = createActor(sessionMachine).start();
   readonly #shown = new Subject<SessionEvent>();
-  #nextSearchMs = 0;
+  #formatted = { token: 0 as SessionToken, text: '0' };
 
-  constructor(urls: readonly string[], options: ClientSettings) {
-    this.urls = urls;
-    this.nodes = new Nodes(urls);
-    this.options = options;
-    this.batches = new Batches(
-      (node, request, signal) => this.send(node, request, signal),
-      options.timeoutMs,
-    );
-    this.#shown.subscribe((event) => this.session.send(event));
-    this.saw(options.index);
+  /** @param text the token of a session to continue; omitted for the client's own session */
+  constructor(pool: ConnectionPool, text?: string) {
+    this.pool = pool;
+    this.ownsPool = text === undefined;
+    this.consistency = this.ownsPool ? pool.options.consistency : 'session';
+    this.#shown.subscribe((event) => this.#session.send(event));
+    if (!text) return;
+    const token = parseToken(text);
+    if (token === null) this.malformedToken = text;
+    else this.saw(token);
   }
 
-  /** The highest index that the session has seen. */
-  get index(): number {
-    return this.session.getSnapshot().context.lastSeenIndex;
+  get token(): SessionToken {
+    const { clock, lastSeenIndex } = this.#session.getSnapshot().context;
+    return clock ?? lastSeenIndex;
   }
 
-  /** Remembers an index that a response has shown. */
-  saw(index: number): void {
-    this.#shown.next({ type: 'index.shown', index });
-  }
-
-  /** Aborted when the client is closed. */
-  get closed(): AbortSignal {
-    return this.#closing.signal;
-  }
-
-  close(): void {
-    this.#closing.abort();
-    for (const end of [...this.onClose]) end();
+  get tokenText(): string {
+    const { token } = this;
+    if (token !== this.#formatted.token) this.#formatted = { token, text: formatToken(token) };
+    return this.#formatted.text;
   }
 
   /**
-   * Gives a write a name by which the cluster recognises its repetitions. Call `end` when the write has its outcome.
-   * While a delayed write keeps its series full, later writes use another one.
+   * Remembers the token of a response.
+   * @param sent the token that the node has checked for this request, if any
    */
-  named(write: ClusterRequest): { readonly request: ClusterRequest; end(): void } {
-    let series = this.#series.find(({ isFull }) => !isFull);
-    if (series === undefined) {
-      series = new WriteSeries();
-      this.#series.push(series);
-    }
-    const { headers, end } = series.begin();
-    return { request: { ...write, headers: { ...write.headers, ...headers } }, end };
+  saw(token: SessionToken, sent: SessionToken = 0): void {
+    if (typeof token === 'number') this.#shown.next({ type: 'index.shown', index: token });
+    else
+      this.#shown.next({
+        type: 'clock.shown',
+        clock: token,
+        replaced: typeof sent === 'number' ? [] : sent.events,
+      });
   }
 
-  /** Sends a request to one node, once. */
-  async send(node: ClusterNode, request: ClusterRequest, signal: AbortSignal): Promise<Response> {
-    const { method, path, headers, body, expiresAtMs = Number.POSITIVE_INFINITY } = request;
-    const { token: given, fetch, credentials } = this.options;
-    const token = typeof given === 'function' ? await given() : given;
-    // The error of `fetch` would quote the token.
-    if (/[\0\r\n]/.test(String(token).trimEnd()))
-      throw new TypeError('option "token" has a line break: it must be one token, not a token file');
-    // The request may have waited for its token, or for the refusal of its batch.
-    if (wallClockMs() > expiresAtMs) throw new Error(EXPIRED_WRITE);
-    const init = {
-      method,
-      headers: {
-        ...this.options.headers,
-        accept: RICH_JSON,
-        ...(token === undefined ? {} : { authorization: `Bearer ${token}` }),
-        ...(body === undefined ? {} : { 'content-type': 'application/json' }),
-        ...headers,
-      },
-      ...(body === undefined ? {} : { body }),
-      ...(credentials === undefined ? {} : { credentials }),
-      // Browsers could respond from their cache. The types of Node do not know this option.
-      cache: 'no-store',
-      // A redirect can turn a write into a read, whose response would look like a success.
-      redirect: method === 'GET' ? 'follow' : 'manual',
-      signal,
-    } as const;
-    const response = await fetch(node.url + path, init);
-    // Reads by session should spread over the nodes.
-    if (response.headers.has('actorum-forwarded') && this.options.consistency === 'linearizable')
-      this.#findLeader(node);
-    return response;
-  }
-
-  /** Asks the other nodes for their roles, and goes on with the leader. No call waits for that. */
-  #findLeader(follower: ClusterNode): void {
-    if (nowMs() < this.#nextSearchMs) return;
-    this.#nextSearchMs = nowMs() + SEARCH_MS;
-    for (const node of this.nodes.all) {
-      if (node === follower) continue;
-      const controller = new AbortController();
-      const abort = () => controller.abort();
-      const cancel = after(this.options.timeoutMs, abort);
-      this.onClose.add(abort);
-      this.send(node, { type: 'health', key: '', method: 'GET', path: '/health' }, controller.signal)
-        .then((response) => response.json() as Promise<{ readonly role?: string }>)
-        .then(({ role }) => role === 'leader' && this.nodes.prefer(node))
-        // The client stays with a node that responds.
-        .catch(() => {})
-        .finally(() => {
-          cancel();
-          this.onClose.delete(abort);
-        });
-    }
+  /** Replaces a token that the cluster has refused. What concurrent calls have seen since then stays in the session. */
+  restart(token: SessionToken, refused: SessionToken): void {
+    if (this.token === refused) this.#shown.next({ type: 'token.refused' });
+    this.saw(token, refused);
   }
 }

@@ -102,7 +102,7 @@ export class Lease {
   #trust(sentMs: number): void {
     if (this.signal.aborted) return;
     this.#trustedUntilMs = Math.max(this.#trustedUntilMs, sentMs + TRUSTED_SHARE * this.ttlMs);
-    this.#connection.onClose.add(this.#onClose);
+    this.#connection.pool.onClose.add(this.#onClose);
     this.#awaitExpiry();
   }
 
@@ -130,7 +130,7 @@ export class Lease {
   #end(reason: string): void {
     this.#cancelExpiry();
     this.#cancelRenewal();
-    this.#connection.onClose.delete(this.#onClose);
+    this.#connection.pool.onClose.delete(this.#onClose);
     this.#ending.abort(new Error(`the lease ${this.id} ${reason}`));
   }
 }

@@ -1,14 +1,22 @@
 /** Items that are read page by page. Await it for an array of all items, or loop over it with `for await`. */
 export class List<T> implements AsyncIterable<T>, PromiseLike<T[]> {
-  readonly #start: () => AsyncGenerator<T, void>;
+  #isStale = false;
+  readonly #start: (onStale: () => void) => AsyncGenerator<T, void>;
   #all: Promise<T[]> | undefined;
 
-  constructor(start: () => AsyncGenerator<T, void>) {
+  constructor(start: (onStale: () => void) => AsyncGenerator<T, void>) {
     this.#start = start;
   }
 
+  /** Conflict store only: whether a page read so far was `stale`, even an empty one. */
+  get stale(): boolean {
+    return this.#isStale;
+  }
+
   [Symbol.asyncIterator](): AsyncGenerator<T, void> {
-    return this.#start();
+    return this.#start(() => {
+      this.#isStale = true;
+    });
   }
 
   // biome-ignore lint/suspicious/noThenProperty: `await` calls it

@@ -4,6 +4,8 @@
  * - `linearizable`: reflects every write that was acknowledged to any client before the read began.
  * - `session`: reflects at least everything that this client has read or written. Any node can serve it locally, so it
  *   is faster and works without a leader.
+ *
+ * The conflict store has no linearizable reads. There, `session` makes a read fail instead of returning a stale result.
  */
 export type Consistency = 'linearizable' | 'session';
 
@@ -25,8 +27,6 @@ export type ConnectOptions = {
   readonly deadlineMs?: number | undefined;
   /** How long a node may show no sign of working on a request before another one is tried, in milliseconds; 1000 by default. */
   readonly timeoutMs?: number | undefined;
-  /** The `index` of another client, to continue its session. */
-  readonly index?: number | undefined;
   /** Replaces the global `fetch`, for example to use a proxy or a certificate. */
   readonly fetch?: typeof fetch | undefined;
 };
@@ -41,7 +41,7 @@ export const LONGEST_DEADLINE_MS = 30 * 60_000;
 
 export function settingsOf(options: ConnectOptions): ClientSettings {
   const { token, credentials, batch = true, consistency = 'linearizable' } = options;
-  const { deadlineMs = 5000, timeoutMs = 1000, index = 0 } = options;
+  const { deadlineMs = 5000, timeoutMs = 1000 } = options;
   return {
     token,
     credentials,
@@ -50,7 +50,6 @@ export function settingsOf(options: ConnectOptions): ClientSettings {
     consistency,
     deadlineMs,
     timeoutMs,
-    index,
     // Browsers accept `fetch` only as a function of the window.
     fetch: options.fetch ?? ((...request) => fetch(...request)),
   };

@@ -4,9 +4,11 @@ import type { Exchange, Exchanged } from './batches.ts';
 import type { ClientConnection } from './connection.ts';
 import { LONGEST_DEADLINE_MS } from './options.ts';
 import { after, nowMs, randomBits, wallClockMs } from './platform.ts';
+import type { ConnectionPool } from './pool.ts';
 import { type ClusterRequest, EXPIRED_WRITE } from './request.ts';
 import { RequestFailed } from './request-failed.ts';
 import { classify, type FailedAttempt, MODE, networkFailure, type ServedReply } from './responses.ts';
+import { SessionCall } from './session-call.ts';
 
 export type CallOptions = {
   /** Cancels the operation, which then fails with the signal's reason as its `cause`. */
@@ -36,15 +38,15 @@ const OVERLOAD = { mostFactor: 4, leastLeftMs: 500 } as const;
 class Lifetime {
   isOver: boolean;
   readonly #endMs: number;
-  readonly #connection: ClientConnection;
+  readonly #pool: ConnectionPool;
   readonly #subscription: { unsubscribe(): void } | undefined;
   #giveUp: (() => void) | null = null;
 
-  constructor(connection: ClientConnection, deadlineMs: number, signal: AbortSignal | undefined) {
-    this.isOver = connection.closed.aborted;
+  constructor(pool: ConnectionPool, deadlineMs: number, signal: AbortSignal | undefined) {
+    this.isOver = pool.closed.aborted;
     this.#endMs = nowMs() + deadlineMs;
-    this.#connection = connection;
-    connection.onClose.add(this.#end);
+    this.#pool = pool;
+    pool.onClose.add(this.#end);
     this.#subscription = signal && aborts(signal).subscribe(this.#end);
   }
 
@@ -98,7 +100,7 @@ class Lifetime {
   }
 
   close(): void {
-    this.#connection.onClose.delete(this.#end);
+    this.#pool.onClose.delete(this.#end);
     this.#subscription?.unsubscribe();
   }
 }
@@ -120,21 +122,24 @@ export async function perform(
   call: ChangeOptions,
   turn: Promise<unknown> | null = null,
 ): Promise<ServedReply> {
-  const { nodes, options, closed, batches } = connection;
+  const { pool } = connection;
+  const { nodes, options, closed, batches } = pool;
+  const session = new SessionCall(connection, given);
+  pool.prefersLeader ||= connection.consistency === 'linearizable';
   const deadlineMs = call.deadlineMs ?? options.deadlineMs;
-  let named: ReturnType<ClientConnection['named']> | undefined;
+  let named: ReturnType<ConnectionPool['named']> | undefined;
   const { idempotencyKey } = call;
   let request = idempotencyKey === undefined ? given : addKey(given, idempotencyKey);
-  const lifetime = new Lifetime(connection, deadlineMs, call.signal);
+  const lifetime = new Lifetime(pool, deadlineMs, call.signal);
   let { timeoutMs } = options;
   let [attempts, overloads, mayBeApplied] = [0, 0, false];
   let last: { readonly node: string; readonly failure: FailedAttempt } | undefined;
   let why = 'the previous request has not completed yet';
   try {
     if (turn !== null) await lifetime.awaitTurn(turn, Math.min(OVERLOAD.leastLeftMs, deadlineMs / 4));
-    const needsNumber = given.method !== 'GET' && idempotencyKey === undefined && connection.mode === null;
+    const needsNumber = given.method !== 'GET' && idempotencyKey === undefined && pool.mode === null;
     // A write gets its number after its turn. The cluster keeps all later results for as long as that number is open.
-    named = needsNumber ? connection.named(given) : undefined;
+    named = needsNumber ? pool.named(given) : undefined;
     request = named?.request ?? request;
     let expiresAtMs = 0;
     while (!lifetime.isOver && last?.failure.isTransient !== false) {
@@ -148,23 +153,24 @@ export async function perform(
       }
       why = 'all nodes have failed recently';
       const startedAtMs = nowMs();
-      const node = nodes.choose(startedAtMs);
+      const node = session.chooseNode(startedAtMs);
       if (node.readyAtMs > startedAtMs) {
         await lifetime.wait(Math.ceil(node.readyAtMs - startedAtMs));
         continue;
       }
       attempts += 1;
-      const seen = connection.index;
       const mayShare = options.batch && !request.isAlone && !repeatsAlone(last?.failure, batches.isCrowded);
       const isUnrepeatable = request.method !== 'GET' && named === undefined && idempotencyKey === undefined;
-      const response = await lifetime.wait<Exchanged>(isUnrepeatable ? deadlineMs : timeoutMs, (done) =>
-        batches.exchange(node, addTimeLimits(request, lifetime.leftMs, expiresAtMs), mayShare, done),
+      const attempt = session.addToken(addTimeLimits(request, lifetime.leftMs, expiresAtMs), lifetime.leftMs);
+      const silenceMs = isUnrepeatable ? deadlineMs : session.limitTimeout(timeoutMs, lifetime.leftMs);
+      const response = await lifetime.wait<Exchanged>(silenceMs, (done) =>
+        batches.exchange(node, attempt, mayShare, done),
       );
       if (response !== undefined && 'header' in response && response.header(MODE) !== null) {
-        connection.mode = response.header(MODE);
-        if (named !== undefined) {
-          // The conflict store refuses an `Idempotency-Key`, so no attempt was applied.
-          named.end();
+        pool.mode = response.header(MODE);
+        if (named !== undefined || session.hasAssumedLog) {
+          // The conflict store refuses an `Idempotency-Key`, so no write was applied.
+          named?.end();
           named = undefined;
           request = given;
           attempts = 0;
@@ -179,18 +185,11 @@ export async function perform(
         last ??= { node: node.url, failure: silence(request, 'no response') };
         break;
       }
-      const result =
-        response === undefined
-          ? silence(request, `no response within ${timeoutMs} ms`)
-          : 'error' in response
-            ? networkFailure(request, response.error)
-            : classify(request, response, seen);
-      if ('index' in result || !result.isTransient || result.isOverloaded) nodes.noteResponse(node);
+      const result = session.review(request, node, toResult(request, response, silenceMs));
+      if ('index' in result || !result.isTransient || result.isOverloaded || result.isBehind)
+        nodes.noteResponse(node);
       else nodes.failed(node, startedAtMs, result.pauseMs);
-      if ('index' in result) {
-        connection.saw(result.index);
-        return result;
-      }
+      if ('index' in result) return result;
       // The cluster decides these when it applies the request. So they hold for all earlier attempts, too. A refusal
       // leaves the caller's own key unused, so an earlier attempt with that key may still be applied.
       const isDecided =
@@ -203,6 +202,9 @@ export async function perform(
       // The request may be large, or the connection slow.
       if (response === undefined && timeoutMs < LONGEST_TIMEOUT_MS) timeoutMs *= 2;
       if (result.isOverloaded && !(await backOff(lifetime, result, overloads++))) break;
+      const pauseMs = result.isBehind ? session.passOver(node, nowMs(), lifetime.leftMs) : 0;
+      if (pauseMs === null) break;
+      if (pauseMs > 0) await lifetime.wait(pauseMs);
     }
   } finally {
     lifetime.close();
@@ -219,9 +221,20 @@ export async function perform(
   );
 }
 
+function toResult(
+  request: ClusterRequest,
+  response: Exchanged | undefined,
+  timeoutMs: number,
+): ServedReply | FailedAttempt {
+  if (response === undefined) return silence(request, `no response within ${timeoutMs} ms`);
+  return 'error' in response ? networkFailure(request, response.error) : classify(request, response);
+}
+
 /** A repetition goes alone if another call of its batch may have caused the failure. */
 function repeatsAlone(failure: FailedAttempt | undefined, isCrowded: boolean): boolean {
-  return failure !== undefined && !failure.isOverloaded && !(failure.isSilence && isCrowded);
+  return (
+    failure !== undefined && !failure.isOverloaded && !failure.isBehind && !(failure.isSilence && isCrowded)
+  );
 }
 
 /** Waits after an overload. Returns false at once if too little time would be left for another attempt. */

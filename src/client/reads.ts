@@ -3,7 +3,7 @@ import type { Consistency } from './options.ts';
 import { type CallOptions, perform } from './perform.ts';
 import type { ClusterRequest } from './request.ts';
 import { RequestFailed } from './request-failed.ts';
-import { INDEX, type ServedReply } from './responses.ts';
+import type { ServedReply } from './responses.ts';
 
 /** A key with its value. */
 export type Entry<T> = {
@@ -19,6 +19,8 @@ export type Entry<T> = {
   readonly ts?: number;
   /** Conflict store in `vv` mode only: pass this context to `put` or `delete` to replace the value. */
   readonly context?: string;
+  /** Conflict store only: no reachable node had all that this client has seen, so the read may have missed a write. */
+  readonly stale?: true;
 };
 
 export type ReadOptions = CallOptions & { readonly consistency?: Consistency | undefined };
@@ -51,17 +53,13 @@ export function read(
   request: Pick<ClusterRequest, 'type' | 'key' | 'path' | 'isAlone'>,
   options: ReadOptions,
 ): Promise<ServedReply> {
-  const headers = consistencyHeaders(connection, options);
-  return perform(connection, { ...request, method: 'GET', headers }, options);
+  const { consistency = connection.consistency } = options;
+  return perform(connection, { ...request, method: 'GET', consistency }, options);
 }
 
-/** A session read carries the session token; a linearizable read has no header. */
-export function consistencyHeaders(
-  connection: ClientConnection,
-  options: ReadOptions,
-): Record<string, string> {
-  const { consistency = connection.options.consistency } = options;
-  return consistency === 'session' ? { [INDEX]: String(connection.index) } : {};
+/** Copies the flag `stale` of a response to a result. */
+export function markStale<T>(result: T, { stale }: { readonly stale?: true }): T {
+  return stale ? { ...result, stale } : result;
 }
 
 /** A key, and the index at which it was read. */
@@ -71,9 +69,10 @@ export async function getEntry<T>(
   options: ReadOptions,
 ): Promise<{ readonly entry: Entry<T | undefined>; readonly index: number }> {
   const reply = await read(connection, { type: 'get', key, path: keyPathOf(key) }, options);
-  if (reply.mode === 'vv') return { entry: toEntry<T>('get', { ...(reply.body as object), key }), index: 0 };
+  if (reply.mode === 'vv')
+    return { entry: markStale(toEntry<T>('get', { ...(reply.body as object), key }), reply), index: 0 };
   const value = reply.status === 404 ? undefined : (reply.body as T);
-  return { entry: { key, value, index: reply.written }, index: reply.index };
+  return { entry: markStale({ key, value, index: reply.written }, reply), index: reply.index };
 }
 
 /**
@@ -99,6 +98,7 @@ type Page<Item> = {
   readonly index: number;
   /** A history has lost steps before these. */
   readonly truncated?: boolean;
+  readonly stale?: true;
 };
 
 /** Nodes give at most so many items at a time. */
@@ -123,15 +123,15 @@ export async function* pagesOf<Item>(
   while (left > 0) {
     const size = left === Number.POSITIVE_INFINITY ? undefined : String(Math.min(left, LONGEST_PAGE));
     const path = request.path + textOf({ ...query, ...further, after, limit: size });
-    const { body } = await read(connection, { ...request, path, isAlone: true }, { ...options, consistency });
-    const page = body as unknown as Page<Item>;
+    const reply = await read(connection, { ...request, path, isAlone: true }, { ...options, consistency });
+    const page = markStale(reply.body as unknown as Page<Item>, reply);
     yield page;
     if (page.next === null) return;
     left -= page.items.length;
     after = String(page.next);
     further = continueFrom(page);
     // This client has seen the first page, so the session's guarantee is enough for the others.
-    if (connection.mode === null) consistency = 'session';
+    if (connection.pool.mode === null) consistency = 'session';
   }
 }
 
@@ -143,7 +143,7 @@ export function listEntries<T>(
 ): AsyncGenerator<Page<Entry<T>>, void> {
   const request = { type: 'list', key: prefix, path: '/kv' };
   return pagesOf(connection, request, { prefix, at: at?.toString() }, options, ({ index }) =>
-    connection.mode === null ? { at: String(index) } : {},
+    connection.pool.mode === null ? { at: String(index) } : {},
   );
 }
 

@@ -1,3 +1,5 @@
+import type { Consistency } from './options.ts';
+
 /** A request that any node of the cluster can serve. */
 export type ClusterRequest = {
   /** The name of the operation, for errors: `put`, `get` … */
@@ -9,6 +11,8 @@ export type ClusterRequest = {
   /** With names in lower case. */
   readonly headers?: Readonly<Record<string, string>>;
   readonly body?: string;
+  /** Only for a request that may be a read. */
+  readonly consistency?: Consistency;
   /** A batch cannot carry it, because it has a query or is not for one key or actor. */
   readonly isAlone?: boolean;
   /**

@@ -1,7 +1,9 @@
 import type { Json } from '../../machines/json.ts';
 import { parseJson } from '../../machines/json.ts';
+import { parseToken, type SessionToken } from '../../machines/session/token.ts';
 import type { ClusterRequest } from './request.ts';
 import { inBrief, type Refusal } from './request-failed.ts';
+import { SESSION } from './wire/sessions.ts';
 
 /** What the responses of a node mean, and the errors without a response. */
 
@@ -23,6 +25,10 @@ export type ServedReply = {
   readonly written: number;
   /** `lww` or `vv` from the conflict store, which has no indexes: they are 0. Null from other stores. */
   readonly mode: string | null;
+  /** The session token of the conflict store. */
+  readonly token?: string;
+  /** The node may not have seen the session's token. */
+  readonly stale?: true;
 };
 
 /** A complete response: of an HTTP request, or of one call of a batch. */
@@ -50,6 +56,10 @@ export type FailedAttempt = {
   readonly pauseMs?: number;
   /** The queue for this kind of request is too long. Other nodes share it, and other requests may pass. */
   readonly isOverloaded?: boolean;
+  /** The node works, but has not seen the session's token. */
+  readonly isBehind?: boolean;
+  /** The cluster has refused the session's token for good, and the session continues with this one. */
+  readonly newToken?: SessionToken;
   /** No response has come in time. */
   readonly isSilence?: boolean;
   /** Why an actor does not take an event. */
@@ -59,15 +69,8 @@ export type FailedAttempt = {
 /** Statuses that depend on the node or on the moment: another attempt may succeed. */
 const TRANSIENT_STATUSES: ReadonlySet<number> = new Set([408, 429, 500, 502, 503, 504]);
 
-/**
- * Interprets a complete response.
- * @param seen the highest index that the session had seen when the request was sent
- */
-export function classify(
-  request: ClusterRequest,
-  response: RawResponse,
-  seen: number,
-): ServedReply | FailedAttempt {
+/** Interprets a complete response. */
+export function classify(request: ClusterRequest, response: RawResponse): ServedReply | FailedAttempt {
   const { status, header, body, text } = response;
   const isRead = request.method === 'GET';
   const unusable = (reason: string): FailedAttempt => {
@@ -77,15 +80,10 @@ export function classify(
   const isMissingKey = status === 404 && isRead && (header(INDEX) ?? mode) !== null;
   if (status >= 300 && !isMissingKey) return refusal(request, response);
   if (body === undefined) return unusable(`the response is not JSON: ${inBrief(text)}`);
-  if (mode !== null) return { status, body, index: 0, written: 0, mode };
+  if (mode !== null) return { status, body, index: 0, written: 0, mode, token: header(SESSION) ?? '' };
   const index = isRead ? Number(header(INDEX) ?? indexIn(body)) : indexIn(body);
   if (!Number.isSafeInteger(index) || index < 0) {
     return unusable(`the response has no index, so it is not from an Actorum node: ${inBrief(text)}`);
-  }
-  // A store may count the indexes of each actor apart.
-  if (isRead && index < seen && request.path.startsWith('/kv')) {
-    const why = 'the node belongs to another cluster, or was restored from a backup';
-    return unusable(`the response is from index ${index}, but this client has seen index ${seen}: ${why}`);
   }
   // A proxy that compresses responses puts W/ before the tag.
   const [, written = '0'] = /^(?:W\/)?"(\d+)"$/.exec(header('etag') ?? '') ?? [];
@@ -104,7 +102,7 @@ export function classify(
  * response comes from a proxy, which may have passed the request on, and may have a route again soon.
  */
 export function refusal(request: ClusterRequest, { status, header, body }: RawResponse): FailedAttempt {
-  const { text, applied, value, accepts, issues, filling, overloaded } = (body ?? {}) as {
+  const { text, applied, value, accepts, issues, filling, overloaded, behind, newToken } = (body ?? {}) as {
     readonly [name: string]: Json;
   };
   const isFromNode = applied === false || applied === 'unknown';
@@ -125,6 +123,8 @@ export function refusal(request: ClusterRequest, { status, header, body }: RawRe
     // No other node has an index that is being filled, and the fill can take minutes.
     isTransient: TRANSIENT_STATUSES.has(status) && filling === undefined,
     ...(overloaded === true ? { isOverloaded: true } : {}),
+    ...(behind === true ? { isBehind: true } : {}),
+    ...(typeof newToken === 'string' ? { newToken: parseToken(newToken) ?? 0 } : {}),
     ...(Array.isArray(accepts) ? { refusal: { value, accepts: accepts as string[] } } : {}),
     ...(Array.isArray(issues) ? { refusal: { issues: issues as never } } : {}),
   };

@@ -1,6 +1,6 @@
 import type { ClientConnection } from './connection.ts';
 import type { CallOptions } from './perform.ts';
-import { keyPathOf, type ListOptions, pagesOf, read } from './reads.ts';
+import { keyPathOf, type ListOptions, markStale, pagesOf, read } from './reads.ts';
 import { RequestFailed } from './request-failed.ts';
 
 /** One node's view of a key in the conflict store, in `vv` mode. */
@@ -15,6 +15,8 @@ export type Siblings<T> = {
    * values.
    */
   readonly context: string;
+  /** No reachable node had all that this client has seen, so the read may have missed a write. */
+  readonly stale?: true;
 };
 
 export type SiblingsListOptions = ListOptions & {
@@ -31,23 +33,25 @@ export async function readSiblings<T>(
   checkMode('siblings', key, connection);
   // The error for a missing key has only the context.
   const { values = [], conflict = false, context } = reply.body as Partial<Siblings<T>> & { context: string };
-  return { key, values, conflict, context };
+  return markStale({ key, values, conflict, context }, reply);
 }
 
 export async function* listSiblings<T>(
   connection: ClientConnection,
   { prefix = '', conflicts, ...options }: SiblingsListOptions,
+  onStale: () => void,
 ): AsyncGenerator<Siblings<T>, void> {
   const request = { type: 'listSiblings', key: prefix, path: '/kv' };
   const query = { prefix, conflicts: conflicts ? 'true' : undefined };
-  for await (const { items } of pagesOf<Siblings<T>>(connection, request, query, options)) {
+  for await (const page of pagesOf<Siblings<T>>(connection, request, query, options)) {
     checkMode(request.type, prefix, connection);
-    yield* items;
+    if (page.stale) onStale();
+    yield* page.items.map((item) => markStale(item, page));
   }
 }
 
-function checkMode(type: string, key: string, { mode }: ClientConnection): void {
-  if (mode === 'vv') return;
+function checkMode(type: string, key: string, { pool }: ClientConnection): void {
+  if (pool.mode === 'vv') return;
   throw new RequestFailed(
     { type, key, applied: false, status: 400, node: undefined, attempts: 1 },
     'only `actorum serve --workload lww-kv --mode vv` keeps siblings; use get or list for this cluster',

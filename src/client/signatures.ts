@@ -116,7 +116,6 @@ const CONNECT = settings({
   consistency: CONSISTENCY,
   deadlineMs: MILLISECONDS,
   timeoutMs: MILLISECONDS,
-  index: COUNT,
   fetch: FUNCTION,
 } satisfies Record<keyof ConnectOptions, unknown>);
 
@@ -274,6 +273,11 @@ export const checkArguments = createChecker({
     },
     CONNECT,
   ),
+  session: v.object({
+    token: v.nullish(
+      rule('the token of a session, or an index', (value) => isString(value) || isCount(value)),
+    ),
+  }),
   get: takes({ key: PATH_SEGMENT }, READ),
   put: write({ value: JSON_VALUE, options: PUT }),
   delete: write({ options: fields(WRITE) }),

@@ -62,7 +62,7 @@ export function follow(
 ): Observable<StreamEvent> {
   return defer(() => {
     // Streams are long. So each chooses its own node, and they spread over the cluster.
-    const nodes = new Nodes(connection.urls);
+    const nodes = new Nodes(connection.pool.urls);
     /** How often a node has said that it no longer has the events after `cursor`. */
     let misses = 0;
     /** The nodes that were asked since the first of those responses. */
@@ -96,7 +96,7 @@ export function follow(
           if (isGone) misses += 1;
           if (misses > 0) asked.add(node.url);
           // Each node gets its chance, but the stream does not wait for one that is down.
-          const isLost = Math.min(misses, asked.size) >= new Set(connection.urls).size;
+          const isLost = Math.min(misses, asked.size) >= new Set(connection.pool.urls).size;
           if (isGone ? isLost : !isTransient && !(attempts > 1 && grace.covers(status))) {
             throw new RequestFailed({ ...request, applied: false, status, node: node.url, attempts }, reason);
           }
@@ -134,7 +134,7 @@ export function eventsFrom(
   demand: Demand,
 ): Observable<ReturnType<typeof fieldsOf>> {
   const open = async (signal: AbortSignal) => {
-    const response = await connection.send(node, request, signal);
+    const response = await connection.pool.send(node, request, signal);
     const isStream = response.headers.get('content-type')?.startsWith('text/event-stream');
     if (response.status === 200 && isStream && response.body !== null) return response.body.getReader();
     throw new Refused(refusal(request, toRawResponse(response, await response.text())));
@@ -145,8 +145,8 @@ export function eventsFrom(
     from(open(signal)).pipe(
       timeout(
         request.method === 'GET'
-          ? connection.options.timeoutMs
-          : Math.max(connection.options.timeoutMs, OPENING_MS),
+          ? connection.pool.options.timeoutMs
+          : Math.max(connection.pool.options.timeoutMs, OPENING_MS),
       ),
       // The consumer may take its time with each event. That is no silence of the node.
       concatMap((reader) =>

@@ -1,6 +1,6 @@
 import type { ClientConnection } from './connection.ts';
 import { type ChangeOptions, perform } from './perform.ts';
-import { consistencyHeaders, type Entry, type ReadOptions } from './reads.ts';
+import type { Entry, ReadOptions } from './reads.ts';
 
 export type Keys = { readonly key: string } | { readonly prefix: string };
 
@@ -67,7 +67,7 @@ export async function transact<T>(
     key: nameOf(compare[0] ?? success[0] ?? failure[0] ?? { key: '' }),
     method: 'POST',
     path: '/txn',
-    headers: consistencyHeaders(connection, options),
+    consistency: options.consistency ?? connection.consistency,
     body: JSON.stringify(transaction),
     isAlone: true,
   } as const;

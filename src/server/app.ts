@@ -113,8 +113,8 @@ export async function openHttp(options: HttpOptions): Promise<HttpServer> {
     // Fastify would read the body before it calls a handler for unknown paths.
     if (request.is404) throw notFound(request.url);
     if (request.url.startsWith('/ready')) checkOwnCertificate(access);
-    if (request.headers.accept === RICH_JSON && backend.forwards?.())
-      reply.header('actorum-forwarded', 'true');
+    const forwarding = request.headers.accept === RICH_JSON && backend.forwards?.();
+    if (forwarding) reply.header('actorum-forwarded', forwarding);
     done();
   });
   app.addHook('onSend', (_request, reply, _payload, done) => {

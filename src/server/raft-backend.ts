@@ -43,7 +43,11 @@ export function raftBackend(node: ServedNode, format = new ClusterFormat()): Ope
         addRaftMetrics(registry, node, () => node.keys.watches.size + actorStreams.size);
         addFormatMetrics(registry, format);
       },
-      forwards: () => node.status().role !== 'leader',
+      forwards() {
+        const { role, leader } = node.status();
+        if (role === 'leader') return null;
+        return leader === null ? 'no-leader' : 'true';
+      },
       closeStreams() {
         streams.close();
         actorStreams.close();

@@ -20,6 +20,7 @@ export const CHART_IDS = [
   'siblings-register',
   'session',
   'ryw-read',
+  'token-wait',
   'gossip',
   'tombstone',
   'durable-actor',

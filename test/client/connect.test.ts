@@ -305,12 +305,15 @@ describe('the session', () => {
     const first = client();
     await settled(first.put('x', 1));
     nodes.appliedBy['http://n1'] = 0;
-    const second = client({ index: first.index, consistency: 'session' });
+    const second = client().session(first.token);
     expect((await settled(second.get('x'))).value).toBe(1);
   });
 
   test('never returns an older state', async () => {
-    const error = await errorOf(client({ index: 7 }).get('x'));
-    expect(error.message).toContain('the response is from index 0, but this client has seen index 7');
+    const cluster = client();
+    await settled(cluster.put('x', 1));
+    nodes.log.length = 0;
+    const error = await errorOf(cluster.get('x'));
+    expect(error.message).toContain('the response is from index 0, but this client has seen index 1');
   });
 });

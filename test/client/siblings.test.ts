@@ -39,9 +39,6 @@ it('gets, puts, deletes and lists in mode lww, and refuses what needs another st
   expect((await cluster.list()).map(({ key }) => key)).toEqual(keys.slice(1));
   await expect(cluster.siblings('k101')).rejects.toThrow('--mode vv');
   await expect(cluster.update('k101', () => 1)).rejects.toThrow('use merge in mode vv');
-  await expect(cluster.get('k101', { consistency: 'session' })).rejects.toThrow(
-    'does not support Actorum-Index',
-  );
   await expect(lastValueFrom(cluster.watch('k101'))).rejects.toThrow('cannot watch');
   cluster.close();
 });

@@ -65,11 +65,11 @@ const CALLS: readonly Call[] = [
         consistency: 'session',
         deadlineMs: 9,
         timeoutMs: 9,
-        index: 0,
         fetch,
       },
     },
   ],
+  ['cluster', 'session', { token: '7' }],
   ['cluster', 'get', { key: 'k', options: { consistency: 'session', ...CALL } }],
   [
     'cluster',
@@ -133,6 +133,7 @@ const CALLS: readonly Call[] = [
 
 /** The places at which a value of a second type is valid. */
 const ALSO_VALID: readonly (readonly [place: RegExp, kinds: RegExp])[] = [
+  [/^session token$/, /Undefined|Null|Number/],
   [/urls$/, /Array|Undefined/],
   [/token$/, /Function/],
   [/olderThan$/, /Number/],

@@ -39,13 +39,16 @@ const MAX_TRUNCATED_ROUNDS = 16;
 export class PeerSync {
   /** This node's clock at the start. */
   readonly clock: VersionVector;
+  /** The monotonic time of the start. */
+  readonly startedAtMs: number;
   /** The peer's summary at the start; null until its first response. */
   peerSummary: Summary | null = null;
   /** The ranges that remain. The last one is the current one. */
   readonly #ranges: Prefix[] = [''];
   #truncatedRounds = 0;
 
-  constructor(clock: VersionVector) {
+  constructor(clock: VersionVector, startedAtMs: number) {
+    this.startedAtMs = startedAtMs;
     this.clock = clock;
   }
 

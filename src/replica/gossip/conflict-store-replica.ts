@@ -21,7 +21,9 @@ import { ItemJournal, readRecords, restoreCounters, type StoreCounters, Timestam
 import { buildItemId } from './items.ts';
 import { assessCatchUp, type PeerProgress, type Readiness } from './readiness.ts';
 import type { CopyRequest } from './receipts.ts';
+import { SessionTokens } from './session-tokens.ts';
 import { checkContextLimit, checkWriteLimits } from './siblings-limit.ts';
+import { TokenWaits } from './token-waits.ts';
 
 type VersionWrite = { readonly key: Json; readonly value: Json; readonly context: VectorPairs };
 type WriteReplyType = Extract<StoreOutcome, { type: 'versioned' }>['reply'];
@@ -62,6 +64,8 @@ export class ConflictStoreReplica implements Replica {
   /** Emits each item that has changed, before the change is durable. */
   readonly changes = new Subject<Item>();
   readonly isAlone: boolean;
+  readonly tokens: SessionTokens;
+  readonly tokenWaits: TokenWaits;
   readonly #ports: Ports;
   readonly #gossip: Gossip;
   readonly #outputQueue: PersistFirst<Output>;
@@ -111,6 +115,12 @@ export class ConflictStoreReplica implements Replica {
     this.#timestamps = new Timestamps(counters);
     this.#isFilled = counters.isFilled;
     this.#gossip = this.#createGossip(cluster, options, streams);
+    this.tokens = new SessionTokens(this.#gossip, id, incarnationId);
+    this.tokenWaits = new TokenWaits(
+      this.#gossip,
+      { ...ports, endTurn: () => this.endTurn() },
+      streams.steps,
+    );
     this.#journal?.recordCounter('epoch', counters.epoch);
     const owner = { node: id, cluster: isServed ? null : cluster, incarnationId, floor: counters.floor };
     let previousEvent: VersionVector = this.#parentPosition === null ? [] : [this.#parentPosition];
@@ -194,6 +204,7 @@ export class ConflictStoreReplica implements Replica {
   }
 
   endTurn(): void {
+    this.tokenWaits.endTurn();
     if (this.#catchUpState === 'open' && this.#tracksEvents) this.#checkCatchUp();
     if (this.#outputQueue.hasFailed) return;
     this.#gossip.endTurn();
@@ -234,6 +245,11 @@ export class ConflictStoreReplica implements Replica {
    */
   awaitCopies(mode: Mode, name: string, request: CopyRequest, done: (copies: number) => void): void {
     this.#gossip.receipts.wait(itemId(mode, name), request, done);
+  }
+
+  /** Calls `done` once all changes made so far are durable. */
+  afterDurable(done: () => void): void {
+    this.#send({ done });
   }
 
   /** Sends an output once all changes made so far are durable, because the output may depend on any of them. */
@@ -321,10 +337,9 @@ export class ConflictStoreReplica implements Replica {
     if (metadata.value.id === null) return;
     this.#setFilled(true);
     this.#catchUpState = 'saving';
-    const done = () => {
+    this.afterDurable(() => {
       if (this.#catchUpState === 'saving') this.#catchUpState = 'done';
-    };
-    this.#send({ done });
+    });
   }
 
   #setFilled(isFilled: boolean): void {
@@ -458,10 +473,12 @@ export class ConflictStoreReplica implements Replica {
     const name = canonical(key);
     const ts = this.#timestamps.issue(this.#ports.wallMs(), () => this.entry(name));
     this.#journal?.recordCounter('lastTs', this.#timestamps.lastTs);
-    if (deleted || !this.#tracksEvents) this.#registers.put(name, { ts, deleted, value });
+    if (!this.#tracksEvents) this.#registers.put(name, { ts, deleted, value });
     else {
       this.#beginWriting();
-      this.#registers.put(name, { ts, deleted, value, event: this.#registers.issueEvent() });
+      // A tombstone stores no event, but a session token must include the deletion.
+      const event = this.#registers.issueEvent();
+      this.#registers.put(name, deleted ? { ts, deleted, value } : { ts, deleted, value, event });
     }
     return { type: 'stamped', reply, ts };
   }

@@ -17,6 +17,7 @@ import { type ActorStep, ChartActor, emit, listen } from '../../runtime/chart-ac
 import type { Timers } from '../../runtime/ports.ts';
 import { createStepper } from '../../runtime/step.ts';
 import type { Growth } from '../replica.ts';
+import { AheadOfClock } from './ahead-of-clock.ts';
 import { computeReply, itemBytes, MESSAGE_BYTES, PeerSync, startComparison } from './anti-entropy.ts';
 import { ClusterMetadata } from './cluster-metadata.ts';
 import { hashPosition } from './digest-trie.ts';
@@ -102,6 +103,8 @@ type Peer = {
   pushedSpan: Span | null;
   /** The sync that is in progress. */
   sync: PeerSync | null;
+  /** The time at which the latest complete sync started. */
+  syncedAtMs: number;
   /** Whether this node needs a complete sync as soon as possible. */
   needsUrgentSync: boolean;
   synced: PeerProgress['synced'];
@@ -129,6 +132,7 @@ export class Gossip {
   readonly metadata: ClusterMetadata;
   readonly clock: NodeClock;
   readonly receipts: Receipts;
+  readonly aheadOfClock = new AheadOfClock();
   readonly #host: GossipHost;
   readonly #steps: Subject<ActorStep>;
   /** The other members, and the nodes outside the membership that have contacted this one. */
@@ -191,6 +195,8 @@ export class Gossip {
   start(): void {
     this.#scheduleSweep();
     this.#startedMs = this.#host.nowMs();
+    // The disk does not record which items were ahead.
+    if (this.items.size > 0 && this.#otherMembers.length > 0) this.aheadOfClock.add(null, this.#startedMs);
     this.#applyMembers();
   }
 
@@ -199,9 +205,21 @@ export class Gossip {
     for (const peer of this.#peers.values()) {
       peer.sync = null;
       peer.synced = null;
+    }
+    this.requestSync();
+  }
+
+  /** Starts a sync with each peer at once, unless one is running. */
+  requestSync(): void {
+    for (const peer of this.#peers.values()) {
       peer.needsUrgentSync = true;
       this.#startUrgentRound(peer);
     }
+  }
+
+  /** This node and each other member have exchanged all items that they had before this monotonic time. */
+  get syncedAtMs(): number {
+    return Math.min(...this.#otherMembers.map((name) => this.#peers.get(name)!.syncedAtMs));
   }
 
   /** The state of the exchange with each other member. */
@@ -257,6 +275,7 @@ export class Gossip {
       lastHeardMs: null,
       pushedSpan: null,
       sync: null,
+      syncedAtMs: Number.NEGATIVE_INFINITY,
       needsUrgentSync: false,
       synced: null,
       size: 0,
@@ -403,7 +422,7 @@ export class Gossip {
       peer.wasDeclined = true;
       return this.#handleResponse(peer, rest);
     }
-    this.#merge(rest);
+    this.#merge(rest, false);
     if (rest.type === 'gossip.compare') this.#postponeRound(peer);
   }
 
@@ -460,8 +479,7 @@ export class Gossip {
         peer.comparedMs = this.#host.nowMs();
         return this.clock.advance(message.clock);
       case 'gossip.push':
-        this.#merge(message);
-        if (message.span !== undefined) this.#handleSpan(peer, message.span);
+        this.#handlePush(peer, message);
         if (message.receipt !== undefined)
           this.#send(peer, { type: 'gossip.stored', receipt: message.receipt });
         return;
@@ -489,11 +507,19 @@ export class Gossip {
   }
 
   /** Advances the clock by the events of a push. After a gap, it does not advance until a sync has closed the gap. */
-  #handleSpan(peer: Peer, span: Span): void {
+  #handlePush(peer: Peer, message: MessageOf<'gossip.push'>): void {
+    const { span } = message;
+    const isInClock = span !== undefined && this.#continuesClock(peer, span);
+    this.#merge(message, isInClock);
+    if (isInClock) this.clock.advance(span.to);
+  }
+
+  /** Records the span of a push, and returns whether this node has all earlier events of the peer. */
+  #continuesClock(peer: Peer, span: Span): boolean {
     const { pushedSpan } = peer;
     const isContiguous = pushedSpan !== null && sameJson(pushedSpan.to, span.from);
     peer.pushedSpan = isContiguous ? { from: pushedSpan.from, to: span.to } : span;
-    if (this.clock.covers(this.clock.vector, peer.pushedSpan.from)) this.clock.advance(span.to);
+    return this.clock.covers(this.clock.vector, peer.pushedSpan.from);
   }
 
   #handleResponse(peer: Peer, message: MessageOf<'gossip.differ'>): void {
@@ -512,7 +538,7 @@ export class Gossip {
   /** Merges the items of one step of a round, and computes the next step. */
   #compare(message: MessageOf<'gossip.compare' | 'gossip.differ'>): { found: Findings; received: number } {
     const previousCorrectionCount = this.#correctionCount;
-    const received = this.#merge(message);
+    const received = this.#merge(message, false);
     const found = computeReply(this.items, message, message.round);
     // The push of a correction may be lost, so the sync needs another round.
     return {
@@ -558,7 +584,7 @@ export class Gossip {
     peer.wasDeclined = false;
     if (mustWait) return this.#postponeRound(peer);
     peer.openedWallMs = this.#host.wallMs();
-    peer.sync ??= new PeerSync(this.clock.vector);
+    peer.sync ??= new PeerSync(this.clock.vector, this.#host.nowMs());
     this.#send(peer, {
       type: 'gossip.compare',
       round,
@@ -576,6 +602,8 @@ export class Gossip {
     peer.sync = null;
     peer.patience = 1;
     peer.comparedMs = this.#host.nowMs();
+    peer.syncedAtMs = sync.startedAtMs;
+    this.aheadOfClock.clearBefore(this.syncedAtMs);
     if (peer.synced !== 'filled') peer.synced = sync.peerSummary.isFilled ? 'filled' : 'unfilled';
     this.clock.advance(sync.peerSummary.clock);
     this.#host.onSync(sync.peerSummary);
@@ -583,15 +611,23 @@ export class Gossip {
       this.#send(peer, { type: 'gossip.synced', clock: sync.clock });
   }
 
-  /** Merges the items in a peer's message, and returns the number of local items that changed. */
-  #merge({ items, from }: Pick<MessageOf<'gossip.push'>, 'items' | 'from'>): number {
+  /**
+   * Merges the items in a peer's message, and returns the number of local items that changed.
+   * @param isInClock whether the message also advances the clock by the events of these items
+   */
+  #merge({ items, from }: Pick<MessageOf<'gossip.push'>, 'items' | 'from'>, isInClock: boolean): number {
     let changedItemCount = 0;
     this.#isMerging = true;
     for (const item of items) {
       const id = buildItemId(item);
       const before = this.items.text(id);
       this.#host.merge(item, from);
-      if (this.items.text(id) !== before) changedItemCount += 1;
+      const after = this.items.text(id);
+      if (!isInClock && after !== before) this.aheadOfClock.add(id, this.#host.nowMs());
+      // A sync often overtakes the push of a busy key.
+      if (isInClock && this.aheadOfClock.has(id) && serializeItem(item) === after)
+        this.aheadOfClock.delete(id);
+      if (after !== before) changedItemCount += 1;
       else if (this.items.isSyncStopped(id) && serializeItem(item) !== before)
         this.#tombstones.restartCollection(id);
     }

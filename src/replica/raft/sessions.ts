@@ -9,7 +9,7 @@ const sessionStepper = createStepper(sessionMachine);
 const freshSnapshot = sessionStepper.start(undefined).snapshot;
 const trackingSnapshot: SnapshotFrom<typeof sessionMachine> = sessionStepper.machine.resolveState({
   value: 'tracking',
-  context: { lastSeenIndex: 0 },
+  context: freshSnapshot.context,
 });
 
 /**
@@ -97,7 +97,9 @@ export class Sessions {
 
   #loadSnapshot(client: string): typeof trackingSnapshot {
     const lastSeenIndex = this.tokenOf(client);
-    return lastSeenIndex === 0 ? freshSnapshot : sessionStepper.at(trackingSnapshot, { lastSeenIndex });
+    return lastSeenIndex === 0
+      ? freshSnapshot
+      : sessionStepper.at(trackingSnapshot, { lastSeenIndex, clock: null });
   }
 
   #evictOldest(): void {

@@ -20,6 +20,7 @@ import type { ActorFilter } from '../../client/actor-list.ts';
 import { Cluster } from '../../client/cluster.ts';
 import { ClientConnection } from '../../client/connection.ts';
 import { settingsOf } from '../../client/options.ts';
+import { ConnectionPool } from '../../client/pool.ts';
 import { RequestFailed } from '../../client/request-failed.ts';
 import type { HistoryStep } from '../../client/snapshots.ts';
 import {
@@ -226,7 +227,7 @@ function sessionOf(given: Options): Session {
     timeoutMs: deadlineMs,
     fetch: fetchTrusting(address.ca),
   };
-  const connection = new ClientConnection([address.url], settingsOf(settings));
+  const connection = new ClientConnection(new ConnectionPool([address.url], settingsOf(settings)));
   return {
     given,
     filter: { ...pickFilters(given), ...(given.where && { where: parseWhere(given.where) }) },

@@ -65,9 +65,9 @@ export type Backend = {
   addMetrics(registry: Registry): void;
   /**
    * Whether this node forwards writes to another node. If so, clients that accept `RICH_JSON` get the
-   * `Actorum-Forwarded` header, so that they can switch to the other node.
+   * `Actorum-Forwarded` header, so that they can switch to the other node. Returns its value, or null.
    */
-  forwards?(): boolean;
+  forwards?(): 'true' | 'no-leader' | null;
   /** Ends all watch streams, and rejects new ones. */
   closeStreams(): void;
 };

@@ -106,11 +106,13 @@ export const HEADERS = {
   'If-Match': 'Only if the latest change has this ETag',
   'If-None-Match': '`*`: only if it does not exist',
   'Actorum-Index': 'Any node that has applied this index may respond',
+  'Actorum-Session': 'The same header of an earlier response. Only a node that has seen this token responds',
   'Actorum-Context':
     'The `context` of a response about this key. The change replaces the versions that it has seen',
 } as const;
 
 const CHANGE = ['Idempotency-Key', 'Actorum-Timeout-Ms', 'If-Match', 'If-None-Match'] as const;
+const SESSION = ['Actorum-Session'] as const;
 const READ = ['Actorum-Index'] as const;
 
 const STATE_VALUE = { type: ['string', 'object', 'null'] };
@@ -525,14 +527,14 @@ const SIBLINGS = { values: listOf(ANY), conflict: FLAG, context: TEXT };
 export function conflictOperations(mode: Mode): RouteOperations {
   const { headers, read, item, written, deleted } = {
     lww: {
-      headers: [] as const,
+      headers: SESSION,
       read: ANY,
       item: { value: ANY, ts: NUMBER },
       written: { ts: NUMBER },
       deleted: { ts: NUMBER },
     },
     vv: {
-      headers: ['Actorum-Context'] as const,
+      headers: [...SESSION, 'Actorum-Context'] as const,
       read: fields(SIBLINGS),
       item: SIBLINGS,
       written: { context: TEXT },
@@ -543,7 +545,9 @@ export function conflictOperations(mode: Mode): RouteOperations {
   const query = QUERIES.conflictWrite;
   const members = fields({ store: TEXT, mode: TEXT, nodes: NAMES, unreachable: NAMES });
   return {
-    'GET /kv/*': [{ id: 'getKey', summary: 'Reads a key from the local replica', response: read }],
+    'GET /kv/*': [
+      { id: 'getKey', summary: 'Reads a key from the local replica', headers: SESSION, response: read },
+    ],
     'PUT /kv/*': [
       { id: 'putKey', summary: 'Writes a key', query, headers, body: ANY, response: fields(written) },
     ],
@@ -551,7 +555,13 @@ export function conflictOperations(mode: Mode): RouteOperations {
       { id: 'deleteKey', summary: 'Deletes a key', query, headers, response: fields(deleted) },
     ],
     'GET /kv': [
-      { id: 'listKeys', summary: 'Lists the keys of this node', query: QUERIES.conflictKeys, response: page },
+      {
+        id: 'listKeys',
+        summary: 'Lists the keys of this node',
+        query: QUERIES.conflictKeys,
+        headers: SESSION,
+        response: page,
+      },
     ],
     'GET /members': [{ id: 'getMembers', summary: 'The nodes of the cluster', response: members }],
     'POST /members': [

@@ -31,6 +31,7 @@ export const CALL_HEADERS: readonly string[] = [
   'if-match',
   'if-none-match',
   'actorum-index',
+  'actorum-session',
   'actorum-context',
   'actorum-timeout-ms',
   'content-type',

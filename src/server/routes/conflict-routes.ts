@@ -3,6 +3,7 @@ import type { VersionVector } from '../../../machines/clocks/version-vector.ts';
 import type { StoreOperation } from '../../../machines/conflict-store/operations.ts';
 import { ERROR } from '../../../machines/error-codes.ts';
 import { read } from '../../../machines/register/versions.ts';
+import { SESSION } from '../../client/wire/sessions.ts';
 import { monotonicMs } from '../../host/clock.ts';
 import { OVERLOADED_ERROR } from '../../replica/gossip/conflict-store-replica.ts';
 import type { Readiness } from '../../replica/gossip/readiness.ts';
@@ -16,6 +17,7 @@ import { ENVELOPE_BYTES, failure, parsePage } from '../http/route-helpers.ts';
 import { QUERIES } from '../http/route-schemas.ts';
 import type { ConflictNode } from '../stores/conflict/conflict-node.ts';
 import { HttpError, malformed, notSupported, operationFailed, unavailable } from '../util/http-error.ts';
+import { awaitSession } from './conflict-sessions.ts';
 import { addRegisterRoute, type Register } from './register-route.ts';
 
 /** The `/kv` routes of the leaderless conflict store. Each node serves them from its local state. */
@@ -38,7 +40,7 @@ const REFUSED_HEADERS = [
   ['If-Match', NO_CONDITIONS],
   ['If-None-Match', NO_CONDITIONS],
   ['Idempotency-Key', 'another node would not recognise a duplicate. Read the key to learn the outcome'],
-  ['Actorum-Index', 'there is no log. Ask the same node again to read your own writes'],
+  ['Actorum-Index', 'there is no log. Send Actorum-Session to read your own writes'],
 ].map(([name = '', reason]) => ({
   header: name.toLowerCase(),
   text: `the conflict store does not support ${name}: ${reason}`,
@@ -61,7 +63,14 @@ export function addConflictRoutes(routes: RouteContext, node: ConflictNode): voi
       const needsPeers = action !== 'kv.write' || !node.hasMetCluster;
       if (needsPeers && isMeeting(node.readiness)) await node.waitFor((now) => !isMeeting(now), MEETING_MS);
       checkMembership(node);
-      return handle(node, key, request, reply);
+      const token = request.headers[SESSION];
+      if (token && token !== node.latestToken) await awaitSession(node, request);
+      // A handler reads or writes at once, and then waits for the disk. So the token is durable before the response.
+      if (action !== 'kv.write') reply.header(SESSION, node.issueToken(isList ? null : key));
+      const result = handle(node, key, request, reply);
+      // The writes of a batch share a sync of the disk, and after a microtask also their token.
+      if (action === 'kv.write') queueMicrotask(() => reply.header(SESSION, node.issueToken(key)));
+      return result;
     };
   addClientResource(routes, `${PREFIX}*`, {
     GET: checked('kv.read', readKey),

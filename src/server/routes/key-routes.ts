@@ -48,7 +48,14 @@ import {
 } from '../util/http-error.ts';
 import type { ClientOperation, KeyWriteOperation } from '../wire/operations.ts';
 import { admitLease, discloseLease } from './lease-routes.ts';
-import { awaitReadable, awaitStreamStart, commit, readInSlices } from './raft-requests.ts';
+import {
+  awaitReadable,
+  awaitStreamStart,
+  checkIssued,
+  commit,
+  isBeyondLog,
+  readInSlices,
+} from './raft-requests.ts';
 import { addRegisterRoute, type Register } from './register-route.ts';
 import { deletePrefix } from './transaction-routes.ts';
 
@@ -142,13 +149,19 @@ async function read(
   const seen = parseIndex(request.headers['actorum-index'], 'Actorum-Index');
   const expected = parseEtags(request.headers['if-match'], 'If-Match');
   const known = parseEtags(request.headers['if-none-match'], 'If-None-Match');
+  const status = node.status();
+  // A leader confirms every read with a majority, and a plain read does that at less cost.
   const op: ClientOperation =
-    seen === null
+    seen === null ||
+    status.role === 'leader' ||
+    (status.readObstacle !== 'notMember' && isBeyondLog(status, seen))
       ? { type: 'read', key }
       : { type: 'ryw_read', key, lastWriteIndex: seen, preferFollower: true };
   const { outcome, index } = await node.request(op, key.length + ENVELOPE_BYTES);
   if (outcome.type !== 'read_ok' && outcome.type !== 'ryw_read_ok') throw failure(outcome);
-  reply.header('actorum-index', outcome.type === 'ryw_read_ok' ? outcome.index : (index ?? 0));
+  const readIndex = outcome.type === 'ryw_read_ok' ? outcome.index : (index ?? 0);
+  checkIssued(seen, readIndex);
+  reply.header('actorum-index', readIndex);
   const { value, written } = outcome;
   if (written === undefined) {
     const text = `the key ${JSON.stringify(key)} does not exist`;

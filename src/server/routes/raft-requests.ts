@@ -7,9 +7,9 @@ import { parseDeadline } from '../http/deadlines.ts';
 import { parseIdempotencyHeaders, scopeNumberedKey } from '../http/headers.ts';
 import { ENVELOPE_BYTES, failure, withConditions } from '../http/route-helpers.ts';
 import { describeStall } from '../stores/raft/health.ts';
-import type { ServedNode } from '../stores/raft/served-node.ts';
+import type { NodeStatus, ServedNode } from '../stores/raft/served-node.ts';
 import { RESTORING_ERROR } from '../stores/raft/state/backup.ts';
-import { unavailable } from '../util/http-error.ts';
+import { tokenRefused, unavailable } from '../util/http-error.ts';
 import { scopeToTarget } from '../wire/idempotency.ts';
 import { type ClientOperation, type IdempotencyKey, isPlainKey } from '../wire/operations.ts';
 import { type KeyTransaction, listSteps } from '../wire/transactions.ts';
@@ -72,17 +72,33 @@ type ReadNode = Pick<ServedNode, 'id' | 'status' | 'request' | 'reaches'>;
  * Waits until a request may read this node's own state. Every route calls it before such a read.
  * @param seen the token of the client's session, or null for a linearizable read
  * @returns the index that the node had to reach
- * @throws HttpError 503 if the client should ask another node, or ask again later
+ * @throws HttpError 503 if the client should ask another node, or ask again later; 410 if `seen` was never issued
  */
 export async function awaitReadable(node: ReadNode, seen: number | null): Promise<number> {
-  const { readObstacle } = node.status();
+  const status = node.status();
+  const { readObstacle } = status;
   // These can last long, and another node serves a session at once.
   if (seen !== null && (readObstacle === 'notMember' || readObstacle === 'recovering'))
     throw unavailable(`${node.id} ${READ_REFUSALS[readObstacle]}`);
-  const needsLeader = seen === null || readObstacle === 'starting';
-  const index = Math.max(seen ?? 0, needsLeader ? await latestIndex(node) : 0);
+  const needsLeader = seen === null || readObstacle === 'starting' || isBeyondLog(status, seen);
+  const index = needsLeader ? await latestIndex(node) : seen;
+  checkIssued(seen, index);
   await catchUp(node, index);
   return index;
+}
+
+/** Whether a token is ahead of all entries of this node. Only the leader can tell if the cluster has issued it. */
+export function isBeyondLog({ revision, lastIndex, appliedIndex }: NodeStatus, seen: number): boolean {
+  return seen > revision + lastIndex - appliedIndex;
+}
+
+/** Throws an `HttpError` 410 if a token is ahead of a read. No earlier response is ahead of a linearizable one. */
+export function checkIssued(seen: number | null, readIndex: number): void {
+  if (seen !== null && seen > readIndex)
+    throw tokenRefused(
+      `${seen} was not issued by this cluster, whose latest index is ${readIndex}`,
+      String(readIndex),
+    );
 }
 
 /**

@@ -1,4 +1,5 @@
 import { ERROR, isDefinite } from '../../../machines/error-codes.ts';
+import { describeRefusedToken } from '../../client/wire/sessions.ts';
 
 /** An error that is sent to the client as an HTTP response with the body `{code, text, applied}`. */
 export class HttpError extends Error {
@@ -53,6 +54,11 @@ export function preconditionFailed(text: string): HttpError {
 export function changesGone(index: number): HttpError {
   const text = `the changes after index ${index} are no longer known; read the current state, then watch from its Actorum-Index`;
   return new HttpError(410, ERROR.abort, text);
+}
+
+/** Returns the error for a session token that no node will ever accept. The client can continue with `newToken`. */
+export function tokenRefused(problem: string, newToken: string): HttpError {
+  return new HttpError(410, ERROR.abort, describeRefusedToken(problem), {}, { newToken });
 }
 
 /** Returns the error for a request that the node temporarily cannot serve. The request was not applied. */

@@ -24,7 +24,7 @@ import {
 } from '../../trace/world.ts';
 
 /** These charts have a new actor for each request. They would bury the other actors in the visualizer. */
-const CHARTS_OF_REQUESTS: ReadonlySet<string> = new Set(['request', 'ryw-read']);
+const CHARTS_OF_REQUESTS: ReadonlySet<string> = new Set(['request', 'ryw-read', 'token-wait']);
 /** How many steps of a running node wait for the receiver. */
 const REAL_TIME_LIMITS: RingLimits = { records: 10_000, characters: 8 * 1024 * 1024 };
 /** With this many unsent steps, a node in this process keeps only the latest step of each of its latest actors. */

@@ -12,6 +12,7 @@ import { rywReadTests } from './ryw-read.model.ts';
 import { sessionTests } from './session.model.ts';
 import { siblingsTests } from './siblings.model.ts';
 import type { ChartTests } from './subject.ts';
+import { tokenWaitTests } from './token-wait.model.ts';
 import { tombstoneTests } from './tombstone.model.ts';
 
 /** The tests of every chart in the catalogue, each in its own file. */
@@ -25,6 +26,7 @@ export const MODELS: readonly ChartTests[] = [
   siblingsTests,
   sessionTests,
   rywReadTests,
+  tokenWaitTests,
   gossipTests,
   tombstoneTests,
   durableActorTests,

@@ -7,7 +7,7 @@ import { ScriptedCluster } from '../../maelstrom/golden/cluster.ts';
 import { sessionModel } from './session.model.ts';
 
 const { paths } = pathsOf({ ...sessionModel, all: true });
-const indices = paths.map(({ events }) => events.map(({ index }) => index));
+const indices = paths.map(({ events }) => events.flatMap((event) => ('index' in event ? [event.index] : [])));
 /** Only these paths are possible at a real node, because its applied index never decreases. */
 /** A node shows no index before it has applied the first entry of a leader. */
 const growing = indices.filter((list) => list.every((index, i) => index >= (list[i - 1] ?? 1)));

@@ -208,7 +208,7 @@ export const IMPORT_RULES: readonly IForbiddenRuleType[] = [
     to: {
       pathNot: [
         ...CLIENT,
-        '^machines/(json|server/actor-requests|session/session\\.machine)\\.ts$',
+        '^machines/(json|server/actor-requests|session/(session\\.machine|token))\\.ts$',
         packages('rxjs', 'valibot', 'xstate'),
       ],
     },

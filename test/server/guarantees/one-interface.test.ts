@@ -106,7 +106,7 @@ describe('the client', () => {
       if (value !== undefined) break;
       await clientOf(['n1']).put('shown', 1);
     }
-    const read = clientOf(['n2'], { index: watcher.index, consistency: 'session' }).get('shown');
+    const read = clientOf(['n2']).session(watcher.token).get('shown');
     await sleepActive(WINDOW_MS);
     cluster.nodes.heal();
     expect((await read).value).toBe(1);

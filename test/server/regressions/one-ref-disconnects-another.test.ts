@@ -7,6 +7,7 @@ import { expect, it, onTestFinished, vi } from 'vitest';
 import { followActor } from '../../../src/client/actor-streams.ts';
 import { ClientConnection } from '../../../src/client/connection.ts';
 import { settingsOf } from '../../../src/client/options.ts';
+import { ConnectionPool } from '../../../src/client/pool.ts';
 
 /** A client of nodes whose streams the test writes. */
 function scripted(...urls: string[]) {
@@ -31,7 +32,7 @@ function scripted(...urls: string[]) {
       });
     return new Response(new ReadableStream({ start }), { headers: { 'content-type': 'text/event-stream' } });
   };
-  const connection = new ClientConnection(urls, settingsOf({ fetch }));
+  const connection = new ClientConnection(new ConnectionPool(urls, settingsOf({ fetch })));
   const follow = (id: string) => {
     const seen: unknown[] = [];
     const actor = { type: 't', id, since: 0, onConnection: (is: boolean) => seen.push(is) };

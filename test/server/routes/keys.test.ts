@@ -105,7 +105,9 @@ describe('/kv', () => {
 
   it("lets any node serve a read if it has reached the client's index", async () => {
     await ask('PUT', '/kv/seen', 1);
+    server.node.state = { role: 'follower' };
     const { body } = await ask('GET', '/kv/seen', undefined, { 'Actorum-Index': '3' });
+    server.node.state = {};
     expect(body).toBe(1);
     expect(server.node.requests.at(-1)).toEqual({
       type: 'ryw_read',

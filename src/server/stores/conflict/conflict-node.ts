@@ -2,10 +2,12 @@ import { map, type Observable, Subject } from 'rxjs';
 import type { VersionVector } from '../../../../machines/clocks/version-vector.ts';
 import type { Mode, StoreOperation } from '../../../../machines/conflict-store/operations.ts';
 import { ERROR } from '../../../../machines/error-codes.ts';
+import { itemId } from '../../../../machines/gossip/messages.ts';
 import { canonical, fromJson } from '../../../../machines/json.ts';
 import { addParents, prune } from '../../../../machines/register/lineage.ts';
 import type { LwwEntry } from '../../../../machines/register/lww-entry.ts';
 import type { Versions } from '../../../../machines/register/versions.ts';
+import type { TokenVerdict } from '../../../../machines/session/token-wait.machine.ts';
 import { afterThisTurn, monotonicMs, NamedTimers, sleep, wallMs } from '../../../host/clock.ts';
 import { freshSeed, randomId } from '../../../host/entropy.ts';
 import { HEAP_LIMIT_BYTES } from '../../../host/heap.ts';
@@ -412,6 +414,24 @@ export class ConflictNode {
       if (!key.startsWith(prefix)) return;
       if (key !== after) yield key;
     }
+  }
+
+  /**
+   * Returns the session token for the current state of a key, or of all keys for null. It may not be durable yet: await
+   * a call to `request` before returning it to a client.
+   */
+  issueToken(key: string | null): string {
+    return this.#replica.tokens.issue(key === null ? null : itemId(this.mode, canonical(key)));
+  }
+
+  get latestToken(): string {
+    return this.#replica.tokens.latest;
+  }
+
+  /** Resolves when this node has seen the events of a session token, or has given up. */
+  awaitToken(events: VersionVector, hasTime: boolean): Promise<TokenVerdict> {
+    this.#endTurnSoon();
+    return new Promise((resolve) => this.#replica.tokenWaits.begin(events, hasTime, resolve));
   }
 
   get #contextScope(): Scope {

@@ -1,0 +1,102 @@
+import { setup } from 'xstate';
+import { chartActions } from '../chart.ts';
+
+/** How long a request waits for a push, which normally takes one network delay. */
+export const PUSH_WAIT_MS = 100;
+/** How long it then waits for a sync with the peers. */
+export const SYNC_WAIT_MS = 250;
+
+/**
+ * One request at a node of the conflict store whose clock does not cover the session token (Terry et al. 1994, section
+ * 5). There is no leader to ask, so the node waits briefly, and then lets the client try another node.
+ */
+export type TokenWaitContext = {
+  /** False if the client has little time left, or if a missing event comes from an unreachable node. */
+  readonly mayWait: boolean;
+  /** Whether the node lacks an event that no push carries. */
+  readonly needsSync: boolean;
+};
+
+export type TokenWaitEvent =
+  /** The request has arrived. `isLost` says that a sync with every member has not brought the missing events. */
+  | { readonly type: 'wait.began'; readonly isLost: boolean }
+  /** The node clock now covers the token. */
+  | { readonly type: 'token.covered' }
+  /** The timer has expired. */
+  | { readonly type: 'wait.timeout'; readonly isLost: boolean };
+
+/** The final states of the chart. */
+export type TokenVerdict = 'covered' | 'behind' | 'lost';
+
+export type TokenWaitEffect =
+  /** Start a sync with every peer. */
+  | { readonly type: 'sync' }
+  /** Serve or refuse the request. */
+  | { readonly type: 'finish'; readonly verdict: TokenVerdict }
+  /** Start the timer, whose event comes after `ms` milliseconds. */
+  | { readonly type: 'timer.set'; readonly timer: 'wait'; readonly ms: number };
+
+const { effects, guard } = chartActions<TokenWaitContext, TokenWaitEvent, TokenWaitEffect>();
+
+export const tokenWaitMachine = setup({
+  types: {
+    context: {} as TokenWaitContext,
+    events: {} as TokenWaitEvent,
+    emitted: {} as TokenWaitEffect,
+    input: {} as TokenWaitContext,
+  },
+  actions: {
+    setPushTimer: effects(() => [{ type: 'timer.set', timer: 'wait', ms: PUSH_WAIT_MS }]),
+    setSyncTimer: effects(() => [{ type: 'timer.set', timer: 'wait', ms: SYNC_WAIT_MS }]),
+    requestSync: effects(() => [{ type: 'sync' }]),
+    serve: effects(() => [{ type: 'finish', verdict: 'covered' }]),
+    refuseRequest: effects(() => [{ type: 'finish', verdict: 'behind' }]),
+    refuseToken: effects(() => [{ type: 'finish', verdict: 'lost' }]),
+  },
+  guards: {
+    /** A push may bring all missing events in time. */
+    expectsPush: guard(({ mayWait, needsSync }) => mayWait && !needsSync),
+    /** The missing events may arrive in time. */
+    mayWait: guard(({ mayWait }) => mayWait),
+    /** No member has the missing events. */
+    isLost: guard('wait.began', 'wait.timeout', (_context, { isLost }) => isLost),
+  },
+}).createMachine({
+  id: 'token-wait',
+  description: 'One request that waits until a node of the conflict store has seen its session token.',
+  context: ({ input }) => input,
+  initial: 'checking',
+  states: {
+    checking: {
+      description: 'A transient state that decides whether waiting can help.',
+      on: {
+        'wait.began': [
+          { guard: 'expectsPush', target: 'waitingForPush' },
+          { guard: 'mayWait', target: 'syncing' },
+          { guard: 'isLost', target: 'lost' },
+          { target: 'behind' },
+        ],
+      },
+    },
+    waitingForPush: {
+      description: 'The missing writes are probably on their way.',
+      entry: 'setPushTimer',
+      on: { 'token.covered': { target: 'covered' }, 'wait.timeout': { target: 'syncing' } },
+    },
+    syncing: {
+      description: 'The node compares its items with its peers, which repairs a lost push.',
+      entry: ['setSyncTimer', 'requestSync'],
+      on: {
+        'token.covered': { target: 'covered' },
+        'wait.timeout': [{ guard: 'isLost', target: 'lost' }, { target: 'behind' }],
+      },
+    },
+    covered: { type: 'final', description: 'The node serves the request.', entry: 'serve' },
+    behind: { type: 'final', description: 'The client should ask another node.', entry: 'refuseRequest' },
+    lost: {
+      type: 'final',
+      description: 'The events were lost with a disk, or never existed. The session must start again.',
+      entry: 'refuseToken',
+    },
+  },
+});

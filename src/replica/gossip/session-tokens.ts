@@ -1,0 +1,81 @@
+import { countOf, type VectorEntry, type VersionVector } from '../../../machines/clocks/version-vector.ts';
+import { formatToken, MAX_TOKEN_LENGTH } from '../../../machines/session/token.ts';
+import type { Gossip } from './gossip.ts';
+
+/** A client joins the tokens of several nodes, and the result must still fit in a cookie. */
+const MAX_ISSUED_LENGTH = MAX_TOKEN_LENGTH / 4;
+/** Separates the node from its incarnation in the actor of a marker. No name of a node has an exclamation mark. */
+const MARKER = '!@';
+
+export function isMarker([actor]: VectorEntry): boolean {
+  return actor.includes(MARKER);
+}
+
+/** The node that has issued an event or a marker. */
+export function findIssuer([actor]: VectorEntry): string {
+  return actor.split(/[!@]/, 1)[0]!;
+}
+
+/**
+ * Issues session tokens. A node whose clock covers a token has merged everything that the issuer had shown with it.
+ *
+ * The node clock is such a token, unless an item is ahead of it. The node then adds a marker to its clock: an event that
+ * no push carries. Another clock gets it only through a complete sync, so it stands for the node's entire state. See
+ * docs/decisions/0122-session-tokens.md.
+ */
+export class SessionTokens {
+  readonly #gossip: Gossip;
+  readonly #node: string;
+  readonly #markerActor: string;
+  /** The clock before the latest marker. That marker implies these events, so tokens omit them. */
+  #implied: VersionVector = [];
+  #latest = { cluster: '', vector: this.#implied, token: '' };
+
+  constructor(gossip: Gossip, node: string, incarnationId: string) {
+    this.#gossip = gossip;
+    this.#node = node;
+    this.#markerActor = node + MARKER + incarnationId;
+  }
+
+  /** The token that this node has issued last, and therefore covers. Most requests present it. */
+  get latest(): string {
+    return this.#latest.token;
+  }
+
+  /**
+   * Returns the token for the current state. A client may get it only when that state is durable.
+   * @param id the item that the client reads or writes; null for a list
+   */
+  issue(id: string | null): string {
+    if (this.#gossip.aheadOfClock.has(id)) this.#addMarker();
+    const token = this.#format();
+    if (token.length <= MAX_ISSUED_LENGTH) return token;
+    // Each lost disk leaves an entry in the clock for good.
+    this.#addMarker();
+    return this.#format();
+  }
+
+  #format(): string {
+    const { vector } = this.#gossip.clock;
+    const cluster = this.#gossip.metadata.value.id ?? '';
+    if (vector !== this.#latest.vector || cluster !== this.#latest.cluster) {
+      const events = vector.filter(([actor, count]) => count > countOf(this.#implied, actor));
+      this.#latest = { cluster, vector, token: formatToken({ cluster, events }) };
+    }
+    return this.latest;
+  }
+
+  #addMarker(): void {
+    const { clock, metadata, aheadOfClock } = this.#gossip;
+    let count = countOf(clock.vector, this.#markerActor);
+    const parent = clock.vector.find((event) => isMarker(event) && findIssuer(event) === this.#node);
+    // The first marker of an incarnation takes the place of an earlier one in all clocks.
+    if (count === 0 && parent !== undefined) {
+      metadata.addIncarnation(this.#markerActor, parent);
+      count = parent[1];
+    }
+    this.#implied = clock.vector;
+    clock.advance([[this.#markerActor, count + 1]]);
+    aheadOfClock.clearBefore(Number.POSITIVE_INFINITY);
+  }
+}

@@ -1,0 +1,40 @@
+import type { FastifyRequest } from 'fastify';
+import { ERROR } from '../../../machines/error-codes.ts';
+import { isOtherCluster, parseToken } from '../../../machines/session/token.ts';
+import { describeRefusedToken, LEAST_TIME_TO_WAIT_MS, SESSION } from '../../client/wire/sessions.ts';
+import { monotonicMs } from '../../host/clock.ts';
+import { parseDeadline } from '../http/deadlines.ts';
+import { ENVELOPE_BYTES } from '../http/route-helpers.ts';
+import type { ConflictNode } from '../stores/conflict/conflict-node.ts';
+import { HttpError, tokenRefused } from '../util/http-error.ts';
+
+/**
+ * Waits until a node of the conflict store has seen the token in `Actorum-Session`.
+ * @throws HttpError 400 if the token is malformed, 410 if no node will ever see it, and 503 if another node may have
+ */
+export async function awaitSession(node: ConflictNode, request: FastifyRequest): Promise<void> {
+  const text = String(request.headers[SESSION]);
+  const token = parseToken(text);
+  const quote = () => JSON.stringify(text.slice(0, 60));
+  if (token === 0) return;
+  if (token === null) {
+    const problem = describeRefusedToken(`${quote()} in Actorum-Session is malformed`);
+    throw new HttpError(400, ERROR.malformedRequest, problem, {}, { newToken: '0' });
+  }
+  if (typeof token === 'number' || isOtherCluster(token.cluster, node.clusterId ?? ''))
+    throw tokenRefused(`${quote()} was not issued by this cluster`, '0');
+  const hasTime = parseDeadline(request) - monotonicMs() >= LEAST_TIME_TO_WAIT_MS;
+  const verdict = await node.awaitToken(token.events, hasTime);
+  if (verdict === 'covered') return;
+  if (verdict === 'behind') {
+    const problem = `${node.id} has not received all writes of this session; ask another node, or try again later`;
+    throw new HttpError(503, ERROR.temporarilyUnavailable, problem, { 'retry-after': '1' }, { behind: true });
+  }
+  const newToken = node.issueToken(null);
+  // The new token must be durable, too.
+  await node.request({ type: 'kv_read', key: '' }, ENVELOPE_BYTES);
+  throw tokenRefused(
+    `${quote()} names writes that no member has, for example because a disk was lost`,
+    newToken,
+  );
+}

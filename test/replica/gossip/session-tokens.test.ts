@@ -1,0 +1,89 @@
+import { expect, it } from 'vitest';
+import { type ClockToken, parseToken } from '../../../machines/session/token.ts';
+import { ReplicaCluster } from '../../support/replica-cluster.ts';
+
+function start(intervalMs = 100) {
+  const cluster = new ReplicaCluster({ nodes: 3, seed: 1, syncMs: 1, intervalMs });
+  cluster.run(2000);
+  const write = (node: string, key: string) =>
+    cluster.submit(node, 1, { type: 'kv_write', key, value: 1, context: [] });
+  const issue = (node: string) => {
+    const token = cluster.replica(node).tokens.issue(null);
+    cluster.replica(node).endTurn();
+    return token;
+  };
+  /** Returns the verdict of a node on a token, if it has one within this virtual time. */
+  const present = (node: string, token: string, withinMs = 400) => {
+    const verdicts: string[] = [];
+    const { events } = parseToken(token) as ClockToken;
+    cluster.replica(node).tokenWaits.begin(events, true, (verdict) => verdicts.push(verdict));
+    cluster.run(withinMs);
+    return verdicts.join();
+  };
+  return { cluster, write, issue, present };
+}
+
+it('a read waits for a push, and asks for a sync if the push is lost', () => {
+  const { cluster, write, issue, present } = start(60_000);
+  write('n1', 'pushed');
+  expect(present('n2', issue('n1'), 10)).toBe('covered');
+  cluster.cutOff('n1');
+  write('n1', 'dropped');
+  cluster.run(10);
+  cluster.cut.clear();
+  expect(present('n2', issue('n1'))).toBe('covered');
+  expect(cluster.replica('n2').entry('"dropped"')).not.toBeNull();
+});
+
+it('a write of an unreachable member is not awaited, and is lost only after its removal', () => {
+  const { cluster, write, issue, present } = start();
+  cluster.cutOff('n1');
+  write('n1', 'x');
+  const token = issue('n1');
+  expect(present('n2', token, 10_000)).toBe('behind');
+  expect(present('n2', token, 0)).toBe('behind');
+  cluster.replica('n2').metadata.setMember('n1', false);
+  expect(present('n2', token)).toBe('lost');
+});
+
+it.each([false, true])('a token covers an item that arrived after a lost push (restart: %s)', (restarts) => {
+  const { cluster, write, issue, present } = start(60_000);
+  for (const node of cluster.names) cluster.cutOff(node);
+  write('n1', 'dropped');
+  cluster.run(10);
+  cluster.cut.delete('n1 n2');
+  write('n1', 'shown');
+  cluster.run(10);
+  if (restarts) cluster.restart('n2');
+  expect(cluster.replica('n2').entry('"shown"')).not.toBeNull();
+  const token = issue('n2');
+  expect([present('n2', token, 0), present('n3', token)]).toEqual(['covered', 'behind']);
+});
+
+it('restarts do not lengthen a token', () => {
+  const { cluster, write, issue, present } = start();
+  for (let restarts = 0; restarts < 5; restarts += 1) {
+    write('n1', 'x');
+    cluster.run(100);
+    cluster.restart('n1');
+    const token = issue('n1');
+    cluster.run(2000);
+    expect(present('n2', token, 0)).toBe('covered');
+  }
+  expect((parseToken(issue('n2')) as ClockToken).events).toHaveLength(2);
+});
+
+it('a token fits in a cookie after many lost disks', () => {
+  const { cluster, issue, present } = start();
+  const clock = Array.from({ length: 400 }, (_, i) => [`n1@lost${1000 + i}`, 5000]);
+  let link = {};
+  cluster.onSend = ({ src, dest, text }) => {
+    if (src === 'n1' && dest === 'n2') link = JSON.parse(text);
+  };
+  cluster.run(1000);
+  cluster.deliver({ src: 'n1', dest: 'n2', text: JSON.stringify({ ...link, type: 'gossip.synced', clock }) });
+  const token = issue('n2');
+  expect(token.length).toBeLessThan(100);
+  expect(present('n3', token)).toBe('covered');
+  expect(cluster.replica('n3').hasSeen(['n1@lost1399', 5000])).toBe(true);
+});

@@ -1,0 +1,166 @@
+import { rmSync } from 'node:fs';
+import { join } from 'node:path';
+import { describe, expect, it, onTestFinished, vi } from 'vitest';
+import { type Cluster, type ConnectOptions, connect } from '../../../src/client/index.ts';
+import { ConflictNode } from '../../../src/server/stores/conflict/conflict-node.ts';
+import { ignoreStalls } from '../../support/stalls.ts';
+import { EmbeddedCluster } from '../embedded-cluster.ts';
+
+ignoreStalls();
+
+const PATIENT = { timeout: 60_000, interval: 50 };
+const REFUSED = {
+  status: 410,
+  applied: false,
+  isTransient: false,
+  message: expect.stringContaining('cookie'),
+};
+const conflictStore = (mode: string) => [
+  '--workload',
+  'lww-kv',
+  '--mode',
+  mode,
+  '--gossip-interval-ms',
+  '50',
+];
+
+function open(urls: string | string[], options: ConnectOptions = {}): Cluster {
+  const client = connect(urls, { deadlineMs: 60_000, timeoutMs: 60_000, ...options });
+  onTestFinished(() => client.close());
+  return client;
+}
+
+/** Two nodes of the conflict store that hear nothing from each other until `heal`, behind a balancer. */
+async function startPartitioned(mode: string) {
+  const cluster = await EmbeddedCluster.start(['n1', 'n2'], ...conflictStore(mode));
+  const cut = () => void vi.spyOn(ConflictNode.prototype, 'receive').mockReturnValue();
+  const heal = () => void vi.restoreAllMocks();
+  onTestFinished(heal);
+  cut();
+  /** The nodes that get the next requests. The last one also gets all later requests. */
+  let route = ['n1'];
+  const client = open('http://balancer', {
+    fetch(url, init) {
+      // Without time to wait, a node that is behind says so at once.
+      const headers = { ...init?.headers, 'actorum-timeout-ms': '900' };
+      const id = route.length > 1 ? route.shift()! : route[0]!;
+      return fetch(String(url).replace('http://balancer', cluster.url(id)), { ...init, headers });
+    },
+  });
+  const via = (...ids: string[]) => {
+    route = ids;
+    return client;
+  };
+  return { cluster, via, cut, heal };
+}
+
+describe.each(['lww', 'vv'])('the conflict store in mode %s', (mode) => {
+  it('shows a client its writes and deletions, or marks the result as stale', async () => {
+    const { cluster, via, cut, heal } = await startPartitioned(mode);
+    const { context } = await via('n1').put('cart', 'milk');
+    expect(await via('n2').get('cart')).toMatchObject({ value: undefined, stale: true });
+    const empty = via('n2').list();
+    expect([await empty, empty.stale]).toEqual([[], true]);
+    const { value, stale } = await via('n2', 'n2', 'n1').get('cart');
+    expect([value, stale]).toEqual(['milk', undefined]);
+    heal();
+    const atSecond = open(cluster.url('n2')).session(via('n1').token);
+    expect(await atSecond.list()).toMatchObject([{ value: 'milk' }]);
+    cut();
+    await via('n1').delete('cart', { context });
+    expect(await via('n2').list()).toMatchObject([{ value: 'milk', stale: true }]);
+    expect(await via('n2', 'n1').list()).toEqual([]);
+    expect((await via('n2', 'n1').get('cart')).value).toBeUndefined();
+  });
+});
+
+describe('a session of the conflict store', () => {
+  it('never goes back, and writes only where it can read', async () => {
+    const { cluster, via } = await startPartitioned('vv');
+    await cluster.ask('n1', 'PUT', '/kv/cart', 'milk');
+    const session = via('n1').session();
+    await session.get('cart');
+    via('n2');
+    await expect(session.get('cart', { deadlineMs: 700 })).rejects.toMatchObject({ applied: false });
+    const refusal = await cluster.ask('n2', 'PUT', '/kv/note', 1, { 'actorum-session': session.token });
+    expect(refusal).toMatchObject({ status: 503, body: { applied: false, behind: true } });
+    via('n2', 'n2', 'n2', 'n2', 'n1');
+    await session.put('note', 1);
+    expect(await via('n2').session().list()).toEqual([]);
+    const both = open([cluster.url('n1'), cluster.url('n2')]);
+    await cluster.ask('n2', 'PUT', '/kv/cart', 'tea');
+    const other = via('n2').session();
+    await other.get('cart');
+    const reads = [session, other].map(({ token }) => both.session(token).get('cart'));
+    expect(await Promise.all(reads)).toMatchObject([{ value: 'milk' }, { value: 'tea' }]);
+  });
+
+  it('reports a write that was lost with its disk, and then continues', async () => {
+    const { cluster, via, heal } = await startPartitioned('vv');
+    await cluster.stop('n2');
+    await via('n1').put('cart', 'milk');
+    const session = open(cluster.url('n2')).session(via('n1').token);
+    await cluster.stop('n1');
+    rmSync(join(cluster.directory, 'n1'), { recursive: true });
+    heal();
+    await Promise.all(['n1', 'n2'].map((id) => cluster.run(id, ...conflictStore('vv'))));
+    await expect(session.get('cart')).rejects.toMatchObject(REFUSED);
+    expect((await session.get('cart')).value).toBeUndefined();
+    expect(await via('n2').siblings('cart')).toMatchObject({ values: [], stale: true });
+    expect(await via('n2').siblings('cart')).not.toHaveProperty('stale');
+  });
+});
+
+it.each([
+  ['Raft', []],
+  ['the conflict store', conflictStore('lww')],
+])('sessions on %s share batches, and report a wrong token once', async (_store, options) => {
+  const cluster = await EmbeddedCluster.start(['n1'], ...options);
+  const counted = vi.fn(fetch);
+  const client = open(cluster.url('n1'), { fetch: counted });
+  await client.put('x', 1);
+  expect(client.token).toMatch(/^[\w.!@:~-]+$/);
+  counted.mockClear();
+  for (const token of ['%', '-1', '1e3', '9'.repeat(16), 'a~n1@a:0~', 'a~\n', `a~${'n1@a:1~'.repeat(1000)}`])
+    await expect(client.session(token).get('x')).rejects.toMatchObject(REFUSED);
+  client.session().close();
+  await Promise.all(Array.from({ length: 20 }, () => client.session(client.token).get('x')));
+  expect(counted).toHaveBeenCalledTimes(1);
+
+  const reads = [
+    (session: Cluster) => session.get('x'),
+    (session: Cluster) => session.get('x', { consistency: 'linearizable' }),
+    async (session: Cluster) => (await session.list())[0],
+  ];
+  const ahead = client.token.replace(/\d+~?$/, '99$&');
+  for (const token of ['%', '1000', 'other~n1@other:1~', ahead])
+    for (const read of reads) {
+      const session = open(cluster.url('n1')).session(token);
+      await expect(read(session), token).rejects.toMatchObject(REFUSED);
+      expect(await read(session)).toMatchObject({ value: 1 });
+    }
+});
+
+it('a Raft follower refuses an unissued token, and loses its sessions with its leader', async () => {
+  const ids = ['n1', 'n2', 'n3'];
+  const cluster = await EmbeddedCluster.start(ids);
+  const follower = ids.find((id) => cluster.node(id).status().role !== 'leader')!;
+  const alone = open(cluster.url(follower));
+  await expect(alone.session(1000).get('flag')).rejects.toMatchObject(REFUSED);
+  let reachesAll = false;
+  const client = open(
+    ids.map((id) => cluster.url(id)),
+    {
+      fetch: (url, init) =>
+        reachesAll || String(url).startsWith(`${cluster.url(follower)}/`)
+          ? fetch(url, init)
+          : Promise.reject(new Error('down')),
+    },
+  );
+  await client.session().get('flag');
+  reachesAll = true;
+  cluster.isolate(follower);
+  await open(cluster.url(ids.find((id) => id !== follower)!)).put('flag', 'new');
+  await expect.poll(() => client.session().get('flag'), PATIENT).toMatchObject({ value: 'new' });
+  expect((await alone.session().get('flag')).value).toBeUndefined();
+});
