@@ -18,6 +18,7 @@ import type { ClusterWatcher } from './cluster.ts';
 import type { SimulatedHost } from './host.ts';
 import type { SimulationOptions } from './options.ts';
 import { type Phase, type RunResult, SimulatedRun, until } from './run.ts';
+import { SessionChecker } from './session-checker.ts';
 
 /** After the end of all faults, all nodes must hold exactly the same data within this time. */
 const CONVERGENCE_LIMIT_MS = 20_000;
@@ -49,6 +50,8 @@ export type StoreStats = {
   readonly mostSiblings: number;
   /** The number of tombstones over all nodes: when all nodes agreed, and at the end. */
   readonly tombstones: readonly [agreed: number, end: number];
+  /** How often each session guarantee was checked. */
+  readonly sessionChecks: { readonly [guarantee: string]: number };
 };
 export type StoreSimulationResult = RunResult<StoreStats>;
 
@@ -56,6 +59,7 @@ export type StoreSimulationResult = RunResult<StoreStats>;
 export class ConflictStoreRun extends SimulatedRun<StoreStats> implements ClusterWatcher {
   readonly #availability = new NodeAvailability({ schedule: this.schedule, hosts: this.cluster.hosts });
   readonly #invariants = new ConflictStoreInvariants();
+  readonly #sessions = new SessionChecker(this.options.mode, this.cluster.hosts);
   readonly #tombstones: [number, number] = [0, 0];
   /** The acknowledged writes that have not been on the disks of all nodes at once. No maintenance may lose the others. */
   readonly #unreplicated = new Set<Acknowledged>();
@@ -88,23 +92,34 @@ export class ConflictStoreRun extends SimulatedRun<StoreStats> implements Cluste
 
   protected override stats() {
     const { minted, checks, mostSiblings } = this.#invariants;
-    return { minted, invariantChecks: checks, mostSiblings, tombstones: this.#tombstones };
+    return {
+      minted,
+      invariantChecks: checks,
+      mostSiblings,
+      tombstones: this.#tombstones,
+      sessionChecks: this.#sessions.checks,
+    };
   }
 
   protected override figures(): readonly Figure[] {
-    const { mostSiblings, tombstones } = this.stats();
+    const { mostSiblings, tombstones, sessionChecks } = this.stats();
+    const checked = Object.entries(sessionChecks).map(
+      ([name, count]) => `${counted(count, 'check')} of ${name}`,
+    );
     const [agreed, end] = tombstones;
     return [
       ...(this.options.mode === 'vv'
         ? [['siblings', `at most ${counted(mostSiblings, 'value')} under one key`] as const]
         : []),
       ['tombstones', `${formatNumber(agreed)} when the nodes agreed, ${formatNumber(end)} at the end`],
+      ['sessions', checked.join(', ')],
     ];
   }
 
   override onStep(host: SimulatedHost, step: ActorStep): void {
     super.onStep(host, step);
     this.#invariants.check(host.name, step);
+    this.#sessions.onStep(host, step);
   }
 
   onStart({ name, node }: SimulatedHost): void {
@@ -123,6 +138,11 @@ export class ConflictStoreRun extends SimulatedRun<StoreStats> implements Cluste
     const { call, outcome, reply, startedMs } = ended;
     if (this.schedule.nowMs >= this.#checkedMs + REPLICATION_CHECK_MS) this.#checkReplication();
     const { operation, node } = call;
+    if (outcome.type === 'ok' && operation.key !== undefined) {
+      const host = this.cluster.hosts.find(({ name }) => name === node)!;
+      const guarantee = operation.saw === undefined ? 'monotonic reads' : 'read-your-writes';
+      this.#sessions.visit(host, canonical(operation.key), guarantee);
+    }
     if (outcome.type !== 'ok' || operation.saw === undefined || typeof reply === 'string') return;
     const vc = new Map(Object.entries((reply.vc ?? {}) as { readonly [writer: string]: number }));
     const { key, value } = operation;
@@ -136,6 +156,7 @@ export class ConflictStoreRun extends SimulatedRun<StoreStats> implements Cluste
 
   /** Called when a disk is corrupt. Writes that no running node knows are lost with it. */
   onLoss(host: SimulatedHost): void {
+    this.#sessions.hasLostDisk = true;
     this.#forget(
       [...this.#unreplicated].filter((write) => write.node === host.name && !this.#isKnown(write)),
     );
@@ -155,6 +176,7 @@ export class ConflictStoreRun extends SimulatedRun<StoreStats> implements Cluste
   }
 
   onDiskReplacement(host: SimulatedHost, records: DiskCopy): void {
+    this.#sessions.hasLostDisk = true;
     if (records.length > 0) this.#rolledBack.add(host);
     this.#replacedMs = this.schedule.nowMs;
     this.#forget([...this.#unreplicated]);

@@ -1,5 +1,7 @@
 import { afterEach, describe, expect, it, vi } from 'vitest';
 import { simCommand } from '../../../src/cli/sim.ts';
+import { AheadOfClock } from '../../../src/replica/gossip/ahead-of-clock.ts';
+import { TokenWaits } from '../../../src/replica/gossip/token-waits.ts';
 import { readNemesis } from '../../../src/testing/faults/grammar.ts';
 import type { SurvivalResult } from '../../../src/testing/histories/index.ts';
 import { simulateConflictStore } from '../../../src/testing/simulator/conflict-store-run.ts';
@@ -101,6 +103,42 @@ describe('the conflict store under every fault', () => {
     const { failure, stats } = simulateConflictStore(options);
     expect(failure, replayCommand(options)).toBeNull();
     expect(stats.tombstones[1]).toBe(0);
+  });
+});
+
+describe.each(['lww', 'vv'] as const)('sessions in mode %s', (mode) => {
+  afterEach(() => vi.restoreAllMocks());
+  const fast = { syncMs: 1, minDelayMs: 1, maxDelayMs: 3, gossipIntervalMs: 500, seconds: 10 };
+  const lossy = drawn(1, {
+    ...fast,
+    mode,
+    nodes: 3,
+    keys: 1,
+    opsPerSecond: 30,
+    nemesis: readNemesis('loss:0.2'),
+  });
+
+  it('keep both guarantees while messages are lost', () => {
+    const { failure, stats } = simulateConflictStore(lossy);
+    expect(failure, replayCommand(lossy)).toBeNull();
+    expect(Math.min(...Object.values(stats.sessionChecks))).toBeGreaterThan(10);
+  });
+
+  it.each([
+    [
+      'ignores tokens',
+      () =>
+        vi
+          .spyOn(TokenWaits.prototype, 'begin')
+          .mockImplementation((_events, _hasTime, done) => done('covered')),
+    ],
+    ['issues no markers', () => vi.spyOn(AheadOfClock.prototype, 'has').mockReturnValue(false)],
+  ])('fail if a node %s', (_bug, plant) => {
+    plant();
+    let failure: string | null = null;
+    for (let seed = 1; seed <= 30 && failure === null; seed += 1)
+      failure = simulateConflictStore({ ...lossy, seed }).failure;
+    expect(failure).toMatch(/sessions have (read-your-writes|monotonic reads)/);
   });
 });
 
