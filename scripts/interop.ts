@@ -15,6 +15,7 @@ import { openapi } from './interop/openapi.ts';
 import { orms } from './interop/orms.ts';
 import { patroni } from './interop/patroni.ts';
 import { nginx, servers, vite } from './interop/servers.ts';
+import { shop } from './interop/shop.ts';
 import { stately } from './interop/stately.ts';
 import { systemd } from './interop/systemd.ts';
 import { deploy, jest, pnpm } from './interop/tooling.ts';
@@ -30,6 +31,7 @@ const RECIPES: Record<string, Recipe> = {
   vite,
   servers,
   nginx,
+  shop,
   sentry,
   opentelemetry,
   openapi,

@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
+import { userInfo } from 'node:os';
 import { transformSync } from 'esbuild';
 import { freePorts } from '../../test/support/ports.ts';
 import { eventually, type Program, type Workspace } from './workspace.ts';
@@ -38,6 +39,23 @@ export async function startNode(workspace: Workspace, line: string, env: NodeJS.
   const program = workspace.start(command, [...args, `--http=${host}`], { env });
   await waitUntilReady(program, url);
   return { url, program };
+}
+
+/** Starts nginx with these directives in its `http` block. */
+export function startNginx(workspace: Workspace, directives: string): void {
+  const folders = ['client_body', 'proxy', 'fastcgi', 'uwsgi', 'scgi'].map(
+    (name) => `${name}_temp_path temp;`,
+  );
+  const config = `user ${userInfo().username}; daemon off; master_process off; pid pid; events {}
+http { access_log off; ${folders.join(' ')} ${directives} }`;
+  workspace.start('nginx', [
+    '-p',
+    workspace.dir,
+    '-e',
+    'stderr',
+    '-c',
+    workspace.write('nginx.conf', config),
+  ]);
 }
 
 /** Waits for a server's first response other than 503. @throws Error if that is a failure, or the program exits */

@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
-import { userInfo } from 'node:os';
 import {
   checkReload,
   findFreeUrl,
   PLAIN_POLL,
   POLL,
   readBlock,
+  startNginx,
   startNode,
   vote,
   waitUntilReady,
@@ -78,19 +78,7 @@ export const nginx: Recipe = {
     const { url } = await startNode(workspace, 'actorum serve --actors poll.mjs');
     const { host, origin } = await findFreeUrl();
     const location = readBlock('access.md', 'proxy_pass').replace('http://127.0.0.1:7070', url);
-    const folders = ['client_body', 'proxy', 'fastcgi', 'uwsgi', 'scgi'].map(
-      (name) => `${name}_temp_path temp;`,
-    );
-    const config = `user ${userInfo().username}; daemon off; master_process off; pid pid; events {}
-http { access_log off; ${folders.join(' ')} server { listen ${host}; ${location} } }`;
-    workspace.start('nginx', [
-      '-p',
-      workspace.dir,
-      '-e',
-      'stderr',
-      '-c',
-      workspace.write('nginx.conf', config),
-    ]);
+    startNginx(workspace, `server { listen ${host}; ${location} }`);
     await workspace.check('the proxy passes ids on unchanged', async () => {
       await eventually(() => vote(origin, 'a%2F%2Fb'));
       assert.equal(await vote(url, 'a%2F%2Fb'), 2);
