@@ -105,6 +105,38 @@ export const MUTANTS: readonly Mutant[] = [
     test: 'test/machines/models/models.test.ts',
     title: 'follows its reference on every path and on long random walks, which cover the whole chart',
   },
+  {
+    name: 'tokens: a deletion has no event',
+    file: 'src/replica/gossip/conflict-store-replica.ts',
+    search: 'if (!this.#tracksEvents) this.#registers.put',
+    replace: 'if (deleted || !this.#tracksEvents) this.#registers.put',
+    test: 'test/server/guarantees/sessions.test.ts',
+    title: 'shows a client its writes and deletions',
+  },
+  {
+    name: 'tokens: large writes share a push',
+    file: 'src/replica/gossip/gossip.ts',
+    search: 'this.#writtenBytes += bytes;',
+    replace: '',
+    test: 'test/replica/gossip/session-tokens.test.ts',
+    title: 'needs no sync',
+  },
+  {
+    name: 'tokens: a restart forgets the items ahead of the clock',
+    file: 'src/replica/gossip/gossip.ts',
+    search: 'this.aheadOfClock.add(null, this.#startedMs);',
+    replace: ';',
+    test: 'test/replica/gossip/session-tokens.test.ts',
+    title: 'arrived after a lost push',
+  },
+  {
+    name: 'tokens: a partition counts as a lost disk',
+    file: 'src/replica/gossip/token-waits.ts',
+    search: 'this.#missedAtMs.get(name)! < syncedAtMs',
+    replace: 'true',
+    test: 'test/replica/gossip/session-tokens.test.ts',
+    title: 'is lost only after its removal',
+  },
   // A node that has lost its log has no say.
   {
     name: 'members: a node without its log votes',

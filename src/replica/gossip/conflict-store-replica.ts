@@ -451,6 +451,7 @@ export class ConflictStoreReplica implements Replica {
       case 'kv_merge':
         return { type: 'merged', updated: this.#mergeEntries(op.entries) };
       case 'kv_write':
+        if (this.#tracksEvents) this.#gossip.prepareWrite(itemId(this.#mode, canonical(op.key)), bytes);
         if (this.#mode === 'vv') return this.#writeVersion('write_ok', client, op, bytes);
         return this.#putEntry('write_ok', op.key, false, op.value);
       case 'kv_delete':

@@ -145,6 +145,8 @@ export class Gossip {
   readonly #tombstones: Tombstones;
   /** The items changed locally since the last `endTurn`, keyed by id. `endTurn` pushes them to the peers. */
   readonly #changedItems = new Map<string, Item>();
+  /** The size of the requests that have written these items. */
+  #writtenBytes = 0;
   /** The number of items from peers that this node has corrected with `pushCorrection`. */
   #correctionCount = 0;
   /** The latest events of this node whose items are all in `#changedItems`. */
@@ -329,6 +331,17 @@ export class Gossip {
     if (isOwn && this.#peers.size > 0) this.#changedItems.set(id, item);
   }
 
+  /**
+   * Pushes the earlier changes of this turn if a write may not fit in their message. A push that is split has no span, so
+   * sessions would have to wait for a sync.
+   * @param bytes the size of the request. Half of the message remains for versions and siblings
+   */
+  prepareWrite(id: string, bytes: number): void {
+    if (this.#changedItems.has(id)) return;
+    if (this.#writtenBytes + bytes > MESSAGE_BYTES / 2) this.endTurn();
+    this.#writtenBytes += bytes;
+  }
+
   /** Records that this node has issued an event. The next push tells the peers, so that their clocks include it at once. */
   recordOwnEvent({ from, to }: Span): void {
     this.clock.advance(to);
@@ -352,6 +365,7 @@ export class Gossip {
 
   /** Pushes the items changed locally since the last call to every peer that this node has heard from. */
   endTurn(): void {
+    this.#writtenBytes = 0;
     if (this.#changedItems.size === 0) return;
     const chunks = this.#splitIntoMessages(this.#changedItems);
     this.#changedItems.clear();

@@ -35,6 +35,17 @@ it('a read waits for a push, and asks for a sync if the push is lost', () => {
   expect(cluster.replica('n2').entry('"dropped"')).not.toBeNull();
 });
 
+it('a read needs no sync after a turn with large writes', () => {
+  const { cluster, issue, present } = start(60_000);
+  cluster.networkFaults = { ...cluster.networkFaults, delayMs: [1, 1] };
+  const bytes = 100_000;
+  for (const key of 'abcdef') {
+    const op = { type: 'kv_write', key, value: key.repeat(bytes), context: [] } as const;
+    cluster.replica('n1').submit([{ client: 'c1', msgId: 1, op, bytes }]);
+  }
+  expect(present('n2', issue('n1'), 10)).toBe('covered');
+});
+
 it('a write of an unreachable member is not awaited, and is lost only after its removal', () => {
   const { cluster, write, issue, present } = start();
   cluster.cutOff('n1');
