@@ -9,10 +9,9 @@ export type Passage = { readonly file: string; readonly first: number; readonly 
 /** Finds a transition in the source of the raft chart. It relies on the formatter's indentation. */
 export function passageOf({ state, event, guard }: Rule, sources: Sources): Passage {
   const path = state.split('.').slice(1);
-  const isLeader = path[0] === 'leader';
-  const file = `machines/raft/raft.${isLeader ? 'leader' : 'machine'}.ts`;
+  const file = 'machines/raft/raft.machine.ts';
   const lines = (sources[file] ?? '').split('\n');
-  const keys = path.slice(isLeader ? 1 : 0).flatMap((name) => ['states', name]);
+  const keys = path.flatMap((name) => ['states', name]);
   keys.push(...(event === 'always' ? [event] : ['on', `'${event}'`]));
   let at = 0;
   for (const [depth, key] of keys.entries()) {
