@@ -41,7 +41,7 @@ import type { KeyView } from '../stores/raft/keys/key-view.ts';
 import type { ServedNode } from '../stores/raft/served-node.ts';
 import {
   changesGone,
-  type HttpError,
+  HttpError,
   notSupported,
   operationFailed,
   preconditionFailed,
@@ -206,7 +206,12 @@ async function list(
   const after = parseKeyParameter(request, 'after');
   const at = parseIndex(parseQuery(request, QUERIES.keys).at, 'at');
   const seen = parseIndex(request.headers['actorum-index'], 'Actorum-Index');
-  await awaitReadable(node, at === null ? seen : Math.max(at, seen ?? 0));
+  await awaitReadable(node, at === null ? seen : (seen ?? 0));
+  if (at !== null && at > node.status().revision) {
+    const latest = await awaitReadable(node, null);
+    const text = `at is ${at}, and the latest index is ${latest}; list again from the first page`;
+    if (at > latest) throw new HttpError(410, ERROR.abort, text);
+  }
   const range = { ...rangeOfPrefix(prefix), from: after < prefix ? prefix : `${after}\0` };
   function* readPage(keys: KeyView) {
     const { revision } = node.status();

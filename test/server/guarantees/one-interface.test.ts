@@ -215,6 +215,12 @@ describe('HTTP', () => {
     expect((await readPage()).status).toBe(410);
   });
 
+  it('refuses a page of a future revision without blaming the session', async () => {
+    const { status, body } = await cluster.nodes.ask('n3', 'GET', '/kv?at=999999999');
+    expect([status, body.newToken]).toEqual([410, undefined]);
+    expect(body.text).toContain('at is 999999999');
+  });
+
   it('never serves a renewal from the idempotency record', async () => {
     const lease = await clientOf(['n2']).lease(LONG);
     const renew = () =>
