@@ -27,7 +27,7 @@ export function parseToken(text: string): SessionToken | null {
     const colon = entry.indexOf(':');
     return [entry.slice(0, colon), Number(entry.slice(colon + 1))] as const;
   });
-  return { cluster, events };
+  return events.every(([, count]) => Number.isSafeInteger(count)) ? { cluster, events } : null;
 }
 
 /** Whether two cluster ids are both known, and differ. */
