@@ -13,6 +13,15 @@ const ROUND_PAUSE_MS = 100;
 /** A call that may be stale does not wait for a node that has failed within this time. */
 const RECENT_FAILURE_MS = 5000;
 
+/** A later read could return an older state than a read without a token. */
+const NO_TOKEN: FailedAttempt = {
+  reason: 'the response has no Actorum-Session: the node is full or refilling, or a proxy removes the header',
+  status: 503,
+  applied: false,
+  isTransient: true,
+  isBehind: true,
+};
+
 /**
  * Applies a session to the attempts of one call. A node that lacks one session's token is healthy for all others, so
  * only this call avoids it.
@@ -98,6 +107,7 @@ export class SessionCall {
     const connection = this.#connection;
     const result = 'index' in given ? this.#checkIndex(request, given) : given;
     if ('index' in result) {
+      if (result.token === '' && request.method === 'GET' && !this.#isStale) return NO_TOKEN;
       if (result.token === undefined) connection.saw(result.index);
       else if (result.token !== connection.tokenText)
         connection.saw(parseToken(result.token) ?? 0, this.#header === SESSION ? this.#token : 0);

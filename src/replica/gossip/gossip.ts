@@ -224,6 +224,13 @@ export class Gossip {
     return Math.min(...this.#otherMembers.map((name) => this.#peers.get(name)!.syncedAtMs));
   }
 
+  /** Whether this node is full or refilling, and so completes no sync soon, while a peer can serve its clients. */
+  get isSyncDelayed(): boolean {
+    const peers = this.progress.filter(({ contact }) => contact === 'reachable');
+    if (this.#isFull) return peers.some(({ space }) => space === 'free');
+    return this.#lacksData && peers.some(({ synced, size }) => synced === null && size > 0);
+  }
+
   /** The state of the exchange with each other member. */
   get progress(): PeerProgress[] {
     return this.#otherMembers.map((name) => {

@@ -44,15 +44,21 @@ export class SessionTokens {
 
   /**
    * Returns the token for the current state. A client may get it only when that state is durable.
-   * @param id the item that the client reads or writes; null for a list
+   * @param id the item that the client reads or writes; null for a list. Unless `canCover(id)`, the token covers only
+   * the clock. That is enough for a write, because its event travels with the whole item
    */
   issue(id: string | null): string {
-    if (this.#gossip.aheadOfClock.has(id)) this.#addMarker();
+    if (this.#gossip.aheadOfClock.has(id) && this.canCover(id)) this.#addMarker();
     const token = this.#format();
     if (token.length <= MAX_ISSUED_LENGTH) return token;
     // Each lost disk leaves an entry in the clock for good.
     this.#addMarker();
     return this.#format();
+  }
+
+  /** False if the item needs a marker that no peer would get soon. All later tokens would work only at this node. */
+  canCover(id: string | null): boolean {
+    return !this.#gossip.aheadOfClock.has(id) || !this.#gossip.isSyncDelayed;
   }
 
   #format(): string {

@@ -66,7 +66,8 @@ export function addConflictRoutes(routes: RouteContext, node: ConflictNode): voi
       const token = request.headers[SESSION];
       if (token && token !== node.latestToken) await awaitSession(node, request);
       // A handler reads or writes at once, and then waits for the disk. So the token is durable before the response.
-      if (action !== 'kv.write') reply.header(SESSION, node.issueToken(isList ? null : key));
+      const shown = isList ? null : key;
+      if (action !== 'kv.write' && node.canCover(shown)) reply.header(SESSION, node.issueToken(shown));
       const result = handle(node, key, request, reply);
       // The writes of a batch share a sync of the disk, and after a microtask also their token.
       if (action === 'kv.write') queueMicrotask(() => reply.header(SESSION, node.issueToken(key)));

@@ -61,6 +61,7 @@ export class SessionChecker {
     const { events, observations: earlier } = this.#sessions[number]!;
     const serve = (observations: readonly Observation[]) => {
       for (const observation of observations) this.#check(host.name, replica, observation);
+      if (!replica.tokens.canCover(itemId(this.#mode, name))) return;
       const token = parseToken(replica.tokens.issue(itemId(this.#mode, name))) as ClockToken;
       const all = [...observations, { name, state: readState(replica, name), guarantee }];
       replica.afterDurable(() => {

@@ -98,3 +98,22 @@ it('a token fits in a cookie after many lost disks', () => {
   expect(present('n3', token)).toBe('covered');
   expect(cluster.replica('n3').hasSeen(['n1@lost1399', 5000])).toBe(true);
 });
+
+it.each(['full', 'refilling'])('peers accept the tokens of a %s node', (state) => {
+  const { cluster, write, issue, present } = start();
+  if (state === 'full') cluster.full.add('n3');
+  for (let key = 0; key < 40; key += 1)
+    cluster.submit('n1', 1, { type: 'kv_write', key, value: 'v'.repeat(50_000), context: [] });
+  cluster.run(500);
+  if (state === 'full') cluster.submit('n1', 1, { type: 'kv_delete', key: 0, context: [] });
+  else {
+    cluster.disk('n3').replace(null);
+    cluster.restart('n3');
+  }
+  for (let ms = 0; ms < 5000 && cluster.replica('n3').size === 0; ms += 1) cluster.run(1);
+  if (state === 'refilling') write('n3', 'own');
+  const token = issue('n3');
+  expect(token).not.toContain('!');
+  expect(cluster.replica('n3').tokens.canCover(null)).toBe(false);
+  expect(present('n2', token)).toBe('covered');
+});

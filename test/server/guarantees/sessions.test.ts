@@ -95,6 +95,16 @@ describe('a session of the conflict store', () => {
     expect(await Promise.all(reads)).toMatchObject([{ value: 'milk' }, { value: 'tea' }]);
   });
 
+  it('passes over a node that cannot cover a read with a token', async () => {
+    const { cluster, via } = await startPartitioned('vv');
+    await cluster.ask('n1', 'PUT', '/kv/cart', 'milk');
+    vi.spyOn(ConflictNode.prototype, 'canCover').mockImplementation(function (this: ConflictNode) {
+      return this.id !== 'n1';
+    });
+    expect(await via('n1').get('cart')).toMatchObject({ value: 'milk', stale: true });
+    expect(await via('n1', 'n2').session().list()).toEqual([]);
+  });
+
   it('reports a write that was lost with its disk, and then continues', async () => {
     const { cluster, via, heal } = await startPartitioned('vv');
     await cluster.stop('n2');
@@ -133,7 +143,7 @@ it.each([
     async (session: Cluster) => (await session.list())[0],
   ];
   const ahead = client.token.replace(/\d+~?$/, '99$&');
-  for (const token of ['%', '1000', 'other~n1@other:1~', ahead])
+  for (const token of ['%', '1000', 'other~n1@other:1~', `~n1@a:${'9'.repeat(16)}~`, ahead])
     for (const read of reads) {
       const session = open(cluster.url('n1')).session(token);
       await expect(read(session), token).rejects.toMatchObject(REFUSED);

@@ -421,7 +421,16 @@ export class ConflictNode {
    * a call to `request` before returning it to a client.
    */
   issueToken(key: string | null): string {
-    return this.#replica.tokens.issue(key === null ? null : itemId(this.mode, canonical(key)));
+    return this.#replica.tokens.issue(this.#toItemId(key));
+  }
+
+  /** Whether `issueToken` covers a read of this key. */
+  canCover(key: string | null): boolean {
+    return this.#replica.tokens.canCover(this.#toItemId(key));
+  }
+
+  #toItemId(key: string | null): string | null {
+    return key === null ? null : itemId(this.mode, canonical(key));
   }
 
   get latestToken(): string {
