@@ -480,6 +480,8 @@ export class ConflictStoreReplica implements Replica {
       // A tombstone stores no event, but a session token must include the deletion.
       const event = this.#registers.issueEvent();
       this.#registers.put(name, deleted ? { ts, deleted, value } : { ts, deleted, value, event });
+      // If the write has lost to a later timestamp, a peer must get the winner with this event.
+      this.#gossip.pushShared(itemId('lww', name));
     }
     return { type: 'stamped', reply, ts };
   }

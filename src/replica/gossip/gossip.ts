@@ -172,7 +172,7 @@ export class Gossip {
     this.receipts = new Receipts({
       timers: host.timers,
       retryMs: PUSH_RETRY_MS,
-      push: (id) => this.#pushShared(id),
+      push: (id) => this.pushShared(id),
       endTurn: host.endTurn,
     });
     this.#tombstones = new Tombstones({
@@ -363,7 +363,8 @@ export class Gossip {
     this.#changedItems.set(id, readItem(id, this.items.text(id)!));
   }
 
-  #pushShared(id: string): boolean {
+  /** Queues an item for the next push. Returns false if it is no longer replicated. */
+  pushShared(id: string): boolean {
     if (this.items.shared.get(id) === null) return false;
     const text = this.#changedItems.has(id) ? null : this.items.text(id);
     if (text !== null) this.#changedItems.set(id, readItem(id, text));

@@ -117,3 +117,21 @@ it.each(['full', 'refilling'])('peers accept the tokens of a %s node', (state) =
   expect(cluster.replica('n3').tokens.canCover(null)).toBe(false);
   expect(present('n2', token)).toBe('covered');
 });
+
+it('the token of a losing write at a full node covers the winner', () => {
+  const { cluster, write, issue, present } = start(60_000);
+  const remove = (key: string) => cluster.submit('n3', 1, { type: 'kv_delete', key, context: [] });
+  cluster.networkFaults = { ...cluster.networkFaults, delayMs: [1, 1] };
+  cluster.offsetsMs.set('n1', 5000);
+  cluster.cutOff('n1');
+  write('n1', 'dropped');
+  cluster.run(10);
+  cluster.cut.delete('n1 n3');
+  write('n1', 'x');
+  cluster.run(10);
+  cluster.full.add('n3');
+  remove('x');
+  remove('other');
+  expect(present('n2', issue('n3'), 20)).toBe('covered');
+  expect(cluster.replica('n2').entry('"x"')).toMatchObject({ value: 1 });
+});
