@@ -17,6 +17,8 @@ export class ClientConnection {
   readonly #session = createActor(sessionMachine).start();
   readonly #shown = new Subject<SessionEvent>();
   #formatted = { token: 0 as SessionToken, text: '0' };
+  /** The latest write whose index the session has ignored, because it had this token. */
+  #ignoredWrite = { token: 0 as SessionToken, index: 0 };
 
   /** @param text the token of a session to continue; omitted for the client's own session */
   constructor(pool: ConnectionPool, text?: string) {
@@ -55,9 +57,21 @@ export class ClientConnection {
       });
   }
 
+  /**
+   * Keeps the index of a write for `restart`, if it does not exceed the token. A concurrent read may refuse that token.
+   * @param token the session's token at the start of the write
+   */
+  recordWrite(index: number, token: SessionToken): void {
+    if (typeof token === 'number' && index > token) return;
+    if (token !== this.#ignoredWrite.token || index > this.#ignoredWrite.index)
+      this.#ignoredWrite = { token, index };
+  }
+
   /** Replaces a token that the cluster has refused. What concurrent calls have seen since then stays in the session. */
   restart(token: SessionToken, refused: SessionToken): void {
     if (this.token === refused) this.#shown.next({ type: 'token.refused' });
     this.saw(token, refused);
+    if (typeof token === 'number' && this.#ignoredWrite.token === refused) this.saw(this.#ignoredWrite.index);
+    this.#ignoredWrite = { token: 0, index: 0 };
   }
 }

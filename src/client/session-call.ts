@@ -108,6 +108,8 @@ export class SessionCall {
     const result = 'index' in given ? this.#checkIndex(request, given) : given;
     if ('index' in result) {
       if (result.token === '' && request.method === 'GET' && !this.#isStale) return NO_TOKEN;
+      if (result.token === undefined && request.method !== 'GET')
+        connection.recordWrite(result.index, this.#token);
       if (result.token === undefined) connection.saw(result.index);
       else if (result.token !== connection.tokenText)
         connection.saw(parseToken(result.token) ?? 0, this.#header === SESSION ? this.#token : 0);

@@ -174,3 +174,20 @@ it('a Raft follower refuses an unissued token, and loses its sessions with its l
   await expect.poll(() => client.session().get('flag'), PATIENT).toMatchObject({ value: 'new' });
   expect((await alone.session().get('flag')).value).toBeUndefined();
 });
+
+it.each(['1000', 'other~n1@other:1~'])(
+  'Raft keeps a write that overtakes the refusal of %s',
+  async (token) => {
+    const cluster = await EmbeddedCluster.start(['n1']);
+    let writtenIndex = 0;
+    const session: Cluster = open(cluster.url('n1'), {
+      async fetch(url, init) {
+        const response = await fetch(url, init);
+        if (init?.method === 'GET') writtenIndex = (await session.put('x', 1)).index;
+        return response;
+      },
+    }).session(token);
+    await expect(session.get('x')).rejects.toMatchObject(REFUSED);
+    expect(session.token).toBe(String(writtenIndex));
+  },
+);
