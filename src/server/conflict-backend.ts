@@ -97,7 +97,7 @@ export function conflictBackend(
       addFormatMetrics(registry, format);
       addPeerMetrics(registry, () => node.peers());
     },
-    closeStreams() {},
+    closeStreams: () => node.shortenCopyWaits(),
   });
 }
 

@@ -247,6 +247,10 @@ export class ConflictStoreReplica implements Replica {
     this.#gossip.receipts.wait(itemId(mode, name), request, done);
   }
 
+  shortenCopyWaits(): void {
+    this.#gossip.receipts.stopRetries();
+  }
+
   /** Calls `done` once all changes made so far are durable. */
   afterDurable(done: () => void): void {
     this.#send({ done });

@@ -27,6 +27,7 @@ export class Receipts {
   readonly #waitersById = new Map<string, Set<Waiter>>();
   readonly #waitersByReceipt = new Map<number, Set<Waiter>>();
   #lastNumber = 0;
+  #mayRetry = true;
 
   constructor(host: ReceiptsHost) {
     this.#host = host;
@@ -53,13 +54,18 @@ export class Receipts {
     const attempt = (leftMs: number) => {
       if (!push(id)) return finish(copies);
       timers.set(timer, Math.min(leftMs, retryMs), () => {
-        if (leftMs <= retryMs) return finish(1 + peers.size);
+        if (leftMs <= retryMs || !this.#mayRetry) return finish(1 + peers.size);
         attempt(leftMs - retryMs);
         endTurn();
       });
     };
     this.#waitersById.set(id, (this.#waitersById.get(id) ?? new Set<Waiter>()).add(waiter));
     attempt(timeoutMs);
+  }
+
+  /** Ends each present and future wait after its current attempt, which a healthy peer can still confirm. */
+  stopRetries(): void {
+    this.#mayRetry = false;
   }
 
   get isWaiting(): boolean {

@@ -212,6 +212,16 @@ describe('an operator', () => {
 });
 
 describe('mode lww', () => {
+  it('responds to a write that waits for copies when it shuts down', async () => {
+    const [n1, n2] = await startPair({ mode: 'lww', gossipIntervalMs: 2500 });
+    await n2.stop();
+    // This is longer than a shutdown waits before it closes the connection.
+    const written = ask(n1, 'PUT /kv/k?copies=2', 1, { 'actorum-timeout-ms': '60000' });
+    await expect.poll(() => ask(n1, 'GET /kv/k'), PATIENT).toMatchObject({ status: 200 });
+    const [response] = await Promise.all([written, n1.stop()]);
+    expect(response).toMatchObject({ status: 504, body: { applied: 'unknown' } });
+  });
+
   it('is the default, stamps writes with the skewed clock, and refuses a context', async () => {
     const node = await startConflictNode({ mode: undefined, clockOffsetMs: -86_400_000 });
     const before = Date.now();

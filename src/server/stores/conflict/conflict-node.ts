@@ -377,6 +377,11 @@ export class ConflictNode {
     return new Promise((resolve) => this.#replica.awaitCopies(this.mode, canonical(key), request, resolve));
   }
 
+  /** Makes `awaitCopies` give up soon, so that a hung peer does not delay a shutdown. */
+  shortenCopyWaits(): void {
+    this.#replica.shortenCopyWaits();
+  }
+
   /** The state of the exchange with each other member. */
   get progress(): readonly PeerProgress[] {
     return this.#replica.peers;
