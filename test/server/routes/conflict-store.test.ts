@@ -5,6 +5,7 @@ import { Validator } from '@seriousme/openapi-schema-validator';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { connect } from '../../../src/client/index.ts';
 import { requestJson } from '../../../src/host/request-json.ts';
+import { ItemJournal } from '../../../src/replica/gossip/item-journal.ts';
 import { MAX_SIBLINGS } from '../../../src/replica/gossip/siblings-limit.ts';
 import { directoryStorage } from '../../../src/replica/open-disk.ts';
 import type { OpenedDisk } from '../../../src/replica/replica.ts';
@@ -241,6 +242,15 @@ describe('mode lww', () => {
 });
 
 describe.each(['lww', 'vv'] as const)('in mode %s', (mode) => {
+  it('loads a value once for a read', async () => {
+    const node = await startConflictNode({ mode });
+    await ask(node, 'PUT /kv/k', 1);
+    const load = vi.spyOn(ItemJournal.prototype, 'get');
+    onTestFinished(() => load.mockRestore());
+    expect((await ask(node, 'GET /kv/k')).status).toBe(200);
+    expect(load).toHaveBeenCalledTimes(1);
+  });
+
   it('lists pages of keys by their UTF-8 bytes, without deleted ones', async () => {
     const node = await startConflictNode({ mode });
     const keys = [...Array.from({ length: 30 }, (_, i) => `p/${i + 10}`), 'p/\uffff', 'p/😀'];

@@ -479,6 +479,10 @@ export class ConflictNode {
     this.#endTurnSoon();
   }
 
+  get isTraced(): boolean {
+    return this.#streams.steps.observed;
+  }
+
   trace(tracer: Tracer): () => void {
     return this.#wire.trace(tracer);
   }
