@@ -115,7 +115,7 @@ export class ConflictStoreReplica implements Replica {
     this.#timestamps = new Timestamps(counters);
     this.#isFilled = counters.isFilled;
     this.#gossip = this.#createGossip(cluster, options, streams);
-    this.tokens = new SessionTokens(this.#gossip, id, incarnationId);
+    this.tokens = new SessionTokens(this.#gossip, id, incarnationId, options.seed);
     this.tokenWaits = new TokenWaits(
       this.#gossip,
       { ...ports, endTurn: () => this.endTurn() },

@@ -1,4 +1,5 @@
 import { countOf, type VectorEntry, type VersionVector } from '../../../machines/clocks/version-vector.ts';
+import { raisedFloor } from '../../../machines/register/owner.ts';
 import { formatToken, MAX_TOKEN_LENGTH } from '../../../machines/session/token.ts';
 import type { Gossip } from './gossip.ts';
 
@@ -30,8 +31,11 @@ export class SessionTokens {
   /** The clock before the latest marker. That marker implies these events, so tokens omit them. */
   #implied: VersionVector = [];
   #latest = { cluster: '', vector: this.#implied, token: '' };
+  #randomState: number;
 
-  constructor(gossip: Gossip, node: string, incarnationId: string) {
+  constructor(gossip: Gossip, node: string, incarnationId: string, seed: number) {
+    // The counts of writes use the seed itself, and must not show the gaps between markers.
+    this.#randomState = ~seed >>> 0;
     this.#gossip = gossip;
     this.#node = node;
     this.#markerActor = node + MARKER + incarnationId;
@@ -81,7 +85,10 @@ export class SessionTokens {
       count = parent[1];
     }
     this.#implied = clock.vector;
-    clock.advance([[this.#markerActor, count + 1]]);
+    // A peer that has seen a count in a forged token would take the real marker for lost.
+    const { floor, random } = raisedFloor(count, this.#randomState);
+    this.#randomState = random;
+    clock.advance([[this.#markerActor, floor]]);
     aheadOfClock.clearBefore(Number.POSITIVE_INFINITY);
   }
 }

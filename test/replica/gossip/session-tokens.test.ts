@@ -135,3 +135,21 @@ it('the token of a losing write at a full node covers the winner', () => {
   expect(present('n2', issue('n3'), 20)).toBe('covered');
   expect(cluster.replica('n2').entry('"x"')).toMatchObject({ value: 1 });
 });
+
+it('a forged marker does not make the next real one count as lost', () => {
+  const { cluster, write, issue, present } = start();
+  write('n1', 'x');
+  cluster.run(100);
+  cluster.restart('n1');
+  const forged = issue('n1').replace(/\d+(?=~$)/, (count) => String(Number(count) + 1));
+  cluster.run(2000);
+  present('n2', forged, 2000);
+  expect(present('n2', forged)).toBe('lost');
+  for (const node of cluster.names) cluster.cutOff(node);
+  write('n3', 'dropped');
+  cluster.run(10);
+  cluster.cut.delete('n3 n1');
+  write('n3', 'shown');
+  cluster.run(10);
+  expect(present('n2', issue('n1'))).toBe('behind');
+});
