@@ -87,14 +87,14 @@ function explainCutOff({ visits, states, model, values: numbering }: Search): Ga
   const widthOf = ({ bound, values }: (typeof fields)[number]) => Math.min(bound, values - 1);
   const findWidest = () => greatest(fields, widthOf);
   const widest = findWidest();
-  const places = visits.map(({ state }) => serializeControlState(state));
+  const places = visits.map(({ state }) => serializeControlState(state, true));
   const countStates = () =>
     new Set(
       places.map((place, i) => `${place} ${fields.map(({ ranks, bound }) => Math.min(ranks[i]!, bound))}`),
     ).size;
   for (const field of fields.filter(({ isGrowing, values }) => isGrowing && values > PROPOSED_VALUES + 1))
     field.bound = Math.min(field.bound, PROPOSED_VALUES);
-  const mostStates = Math.max(100, states * MAX_SHARE_OF_STATES);
+  const mostStates = Math.max(20, states * MAX_SHARE_OF_STATES);
   for (let next = findWidest(); next?.bound && countStates() > mostStates; next = findWidest())
     next.bound = widthOf(next) > 1 ? 1 : 0;
   const growth = widest

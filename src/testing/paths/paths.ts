@@ -111,8 +111,9 @@ export function pathsOf<M extends AnyStateMachine>(
 /** Merged states must not hide a broken invariant that an exact search would find before it is cut off. */
 function searchModel(model: PartialModel<AnyStateMachine>): Search {
   const merged = new Search(model);
-  if (!model.invariants || !model.maxValues || merged.failures.size > 0) return merged;
-  const exact = new Search({ ...model, maxValues: {} });
+  const { maxValues, ...unbounded } = model;
+  if (!model.invariants || !maxValues || merged.failures.size > 0) return merged;
+  const exact = new Search(unbounded);
   for (const [key, failure] of exact.failures) merged.failures.set(key, failure);
   return merged;
 }

@@ -226,7 +226,7 @@ export class Search {
     const { input, state } = visit;
     const { serialize, maxValues } = this.model;
     const numbers = serialize ? null : this.values.numbersOf(state.context, maxValues);
-    const key = `${input} ${serialize ? serialize(state) : serializeControlState(state) + JSON.stringify(numbers)}`;
+    const key = `${input} ${serialize ? serialize(state) : serializeControlState(state, maxValues !== undefined) + JSON.stringify(numbers)}`;
     const known = this.#known.get(key) ?? new Map<string, readonly Timers[]>();
     const pending = pendingOf(state);
     const variant = `${pending.timers.running.map(({ id }) => id)} ${pending.ended}`;

@@ -38,17 +38,17 @@ export class FieldValues {
   }
 }
 
-/** The active states, the history and the children of a snapshot. */
-export function serializeControlState({
-  _nodes: nodes,
-  historyValue,
-  children,
-  status,
-}: AnyMachineSnapshot): string {
+/**
+ * The active states, the history and the children of a snapshot.
+ * @param isBounded whether context fields are bounded. The ids of children often grow with them, so only their logic counts
+ */
+export function serializeControlState(snapshot: AnyMachineSnapshot, isBounded: boolean): string {
+  const { _nodes: nodes, historyValue, children, status } = snapshot;
+  const describe = isBounded ? ({ src }: AnyActorRef) => (typeof src === 'string' ? src : '') : nameOf;
   const idsOf = (states: typeof nodes) => states.map(({ id }) => id).sort();
   const history = Object.entries(historyValue).map(([id, states]) => [id, idsOf(states)]);
   const running = new Set(
-    Object.values<AnyActorRef | undefined>(children).flatMap((child) => (child ? nameOf(child) : [])),
+    Object.values<AnyActorRef | undefined>(children).flatMap((child) => (child ? describe(child) : [])),
   );
   return JSON.stringify([status, idsOf(nodes), history.sort(), [...running].sort()]);
 }

@@ -132,6 +132,21 @@ it('a transition that lacks an example is unreached, and gets one of the right t
   });
 });
 
+it('the bound on a list also bounds the children in it', () => {
+  const friend = createMachine({});
+  const machine = createMachine({
+    context: { friends: [] as unknown[] },
+    on: {
+      add: {
+        actions: assign({
+          friends: ({ context, spawn }) => [...context.friends, spawn(friend, { id: crypto.randomUUID() })],
+        }),
+      },
+    },
+  });
+  expect(pathsOf(paste({ machine, maxStates: 50 }))).toMatchObject({ states: 4, unreached: [] });
+});
+
 it('a child does not end before it is spawned', () => {
   expect(
     pathsOf(createMachine({ initial: 'a', states: { a: { on: { 'xstate.done.actor.job': 'b' } }, b: {} } }))
