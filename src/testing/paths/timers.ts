@@ -4,8 +4,7 @@
  * Algorithms and Tools", 2004, section 4).
  */
 
-/** @inline */
-export type Timer = { readonly id: string; readonly delayMs: number };
+type Timer = { readonly id: string; readonly delayMs: number };
 
 /** `older` has the ids of the running timers that have certainly started before this one. They win a tie. */
 type RunningTimer = Timer & { readonly older: readonly string[] };

@@ -1,7 +1,6 @@
 import type { AnyEventObject, AnyMachineSnapshot, AnyStateNode } from 'xstate';
 import { fromJson } from '../../../../machines/json.ts';
 import { SIMULATED_FAILURE } from '../../../testing/paths/events.ts';
-import type { Timer } from '../../../testing/paths/timers.ts';
 import { inWords, UsageError } from '../../../util/usage.ts';
 import { type ActorType, listStates } from '../../actors/model/actor-types.ts';
 import { parseDetails, parseValue, restingStateOf, splitName } from '../../actors/model/record.ts';
@@ -22,7 +21,7 @@ export type Observed = {
   readonly visited: readonly string[];
   readonly emitted: { readonly [type: string]: number };
   /** Its running timers by their keys, ordered by start. Only the search has them. */
-  readonly timers?: readonly Timer[];
+  readonly timers?: readonly { readonly id: string; readonly delayMs: number }[];
 };
 
 export type ScenarioWorld = {
