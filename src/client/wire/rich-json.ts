@@ -121,7 +121,9 @@ export function plainText(
     if (types !== undefined) {
       // In a request, an undefined field counts as missing, as options and schemas expect.
       const kind = kindOf(original, onLoss === undefined || Array.isArray(this));
-      if (kind !== undefined) types.push([kind, ...repeats.addPath(pathOf(name))]);
+      // The result of a `toJSON` may itself be a value that JSON changes.
+      const written = kind ?? (onLoss && kindOf(json, false));
+      if (written !== undefined) types.push([written, ...repeats.addPath(pathOf(name))]);
       if (onLoss !== undefined) {
         const loss =
           kind === undefined ? describeJsonLoss(original, given) : describeKindLoss(original, kind);

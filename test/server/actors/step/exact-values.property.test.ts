@@ -44,3 +44,12 @@ it('an export keeps an instance whose `toJSON` omits it, or depends on its field
 it('an import respects a value that was written into an omitted field', () => {
   expect(copy({ omitted: new Labelled() }, () => ({ context: { omitted: 1 } }))).toEqual({ omitted: 1 });
 });
+
+it.each([Number.NaN, 5n, Uint8Array.of(1), Buffer.of(1)])(
+  'an event keeps the result %o of a `toJSON`',
+  (amount) => {
+    const fields = { amount: { toJSON: () => amount } };
+    expect(revive(JSON.parse(bodyOf(fields, 'event').body))).toStrictEqual({ amount });
+    expect(() => bodyOf(fields, 'context')).toThrow('context.amount is an object with toJSON');
+  },
+);
