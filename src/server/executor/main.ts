@@ -1,3 +1,4 @@
+import { once } from 'node:events';
 import { writeSync } from 'node:fs';
 import inspector from 'node:inspector';
 import { fromJson } from '../../../machines/json.ts';
@@ -57,6 +58,8 @@ process.on('SIGHUP', ignore);
 process.title = 'actorum executor';
 tuneHeap('actors');
 startWatchdog({ pingsFd: PINGS_FD, responsesFd: WATCHDOG_FD, timeoutMs: settings.timeoutMs });
+// A spare waits until the node has checked the files, and closes this input.
+await once(process.stdin.resume(), 'end');
 await loadMachines(settings.files)
   .then((machines) => serve(new ActorTypes(machines), machines[0]?.onError as OnError | undefined))
   .catch((error) => {

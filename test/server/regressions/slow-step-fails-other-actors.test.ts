@@ -3,9 +3,11 @@
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { setTimeout } from 'node:timers/promises';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { connect } from '../../../src/client/index.ts';
 import { ExecutorProcess } from '../../../src/server/actors/executor/child-process.ts';
+import { SpareExecutor } from '../../../src/server/actors/executor/spare.ts';
 import { startNode } from '../../../src/server/index.ts';
 import { SOAK } from '../../support/more.ts';
 
@@ -69,4 +71,18 @@ it.runIf(SOAK).each(['unused', 'exclusive'])('an %s spare ends, and the executor
   await expectExit(listLoads()[1]!);
   expect(await readPid()).toBe(listLoads()[0]);
   expect(listLoads()).toHaveLength(2);
+});
+
+it.runIf(SOAK)('a spare does not import changed modules, however long their check takes', async () => {
+  const { listLoads } = await start(1000);
+  const files = ['test/server/support/slow-start.ts'];
+  const settings = {
+    files,
+    stepTimeoutMs: 1000,
+    timeoutMs: 60_000,
+    reportsTasks: false,
+    forwardsErrors: false,
+  };
+  await new SpareExecutor(() => setTimeout(4500, true)).prepare(settings, () => {});
+  expect(listLoads()).toHaveLength(1);
 });

@@ -53,12 +53,13 @@ export class ExecutorProcess implements ExecutorLink {
   #isOutOfMemory = false;
   #hasEnded = false;
 
-  constructor(settings: ExecutorSettings, listener: ProcessListener) {
+  /** @param waitsToLoad if true, the process imports the user's modules only after `load` or `handOver` */
+  constructor(settings: ExecutorSettings, listener: ProcessListener, waitsToLoad = false) {
     this.#listener = listener;
     this.#child = fork(builtModuleFile('executor'), [JSON.stringify(settings)], {
       execArgv: inheritFlags(process.execArgv),
       serialization: 'advanced',
-      stdio: ['ignore', 'pipe', 'pipe', 'ipc', 'pipe', 'pipe', 'pipe'],
+      stdio: [waitsToLoad ? 'pipe' : 'ignore', 'pipe', 'pipe', 'ipc', 'pipe', 'pipe', 'pipe'],
       // Use a separate process group: the executor then misses Ctrl-C, and one signal kills all its subprocesses.
       detached: process.platform !== 'win32',
     });
@@ -87,9 +88,14 @@ export class ExecutorProcess implements ExecutorLink {
     return this.#child.pid;
   }
 
+  load(): void {
+    this.#child.stdin?.destroy();
+  }
+
   /** Replaces the listener. The new one also learns if the modules have loaded already. */
   handOver(listener: ProcessListener): void {
     this.#listener = listener;
+    this.load();
     const loaded = this.#loaded;
     if (loaded !== null) queueMicrotask(() => this.#receive(loaded));
   }

@@ -32,7 +32,7 @@ export class SpareExecutor {
       spare.process?.kill();
       spare.process = null;
     };
-    spare.process = new ExecutorProcess(settings, {
+    const listener: ProcessListener = {
       onOutput,
       onLoad: () => this.#keepPinging(),
       onHeartbeat: ignore,
@@ -42,9 +42,11 @@ export class SpareExecutor {
       onReports: fail,
       onRefusal: fail,
       onEnd: fail,
-    });
-    // Kill the spare if the modules have changed on disk. This check usually finishes before the spare imports them.
-    if ((await this.#hasCodeChanged()) && this.#spare === spare) fail();
+    };
+    // On a busy node, the check takes as long as the start of a process, so both run at once.
+    spare.process = new ExecutorProcess(settings, listener, true);
+    if (!(await this.#hasCodeChanged())) spare.process?.load();
+    else if (this.#spare === spare) fail();
   }
 
   /** Returns an executor with these settings: the spare if it has them, and otherwise a new one. */
