@@ -28,20 +28,15 @@ type SendReply = (src: string, dest: string, body: { readonly [name: string]: Js
  * them. They belong to no workload. The reply has no `msg_id`, because it comes from the host and not from the node.
  */
 export class FaultHandler {
-  readonly #initialSettings: { readonly clockOffsetMs: number; readonly syncDelayMs: number };
+  readonly #initialOffsetMs: number;
   readonly #sendReply: SendReply;
   clockOffsetMs: number;
-  syncDelayMs: number;
+  syncDelayMs = 0;
 
-  /** @param initialSettings the settings at the start; `null` in a request restores them */
-  constructor(
-    initialSettings: { readonly clockOffsetMs: number; readonly syncDelayMs: number },
-    sendReply: SendReply,
-  ) {
-    this.#initialSettings = initialSettings;
+  constructor(clockOffsetMs: number, sendReply: SendReply) {
+    this.#initialOffsetMs = clockOffsetMs;
     this.#sendReply = sendReply;
-    this.clockOffsetMs = initialSettings.clockOffsetMs;
-    this.syncDelayMs = initialSettings.syncDelayMs;
+    this.clockOffsetMs = clockOffsetMs;
   }
 
   /** Executes all `inject` requests. @returns the other lines */
@@ -59,8 +54,8 @@ export class FaultHandler {
     const request = parseWithSchema(INJECT_SCHEMA, body);
     if (request.ok) {
       const { clock_offset_ms: offsetMs, sync_delay_ms: delayMs } = request.value;
-      if (offsetMs !== undefined) this.clockOffsetMs = offsetMs ?? this.#initialSettings.clockOffsetMs;
-      if (delayMs !== undefined) this.syncDelayMs = delayMs ?? this.#initialSettings.syncDelayMs;
+      if (offsetMs !== undefined) this.clockOffsetMs = offsetMs ?? this.#initialOffsetMs;
+      if (delayMs !== undefined) this.syncDelayMs = delayMs ?? 0;
     }
     if (!isCount(body.msg_id)) return true;
     const reply = request.ok

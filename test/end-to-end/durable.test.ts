@@ -197,9 +197,10 @@ it('the reply to init names the owner of a foreign directory, and a correct init
 });
 
 it('concurrent writes share a sync, however slow it is', async () => {
-  cluster = new DurableCluster(['n1'], ['--sync-delay-ms', '300'], { needsProcesses: false });
+  cluster = new DurableCluster(['n1'], ['--allow-faults'], { needsProcesses: false });
   await cluster.start('n1');
   await cluster.until({ type: 'write', key: 'first', value: 0 });
+  await cluster.until({ type: 'inject', sync_delay_ms: 300 });
   const sinceMs = performance.now();
   const sinceWallMs = Date.now();
   const write = (key: number) => cluster.until({ type: 'write', key, value: key });

@@ -3,10 +3,9 @@ import { FaultHandler, withSyncDelay } from '../../src/maelstrom/fault-handler.t
 import type { Disk, DiskFailure } from '../../src/runtime/ports.ts';
 
 describe('the handler of inject requests', () => {
-  const USUAL = { clockOffsetMs: 40, syncDelayMs: 3 };
   const open = () => {
     const said: object[] = [];
-    const handler = new FaultHandler(USUAL, (src, dest, body) => said.push({ src, dest, body }));
+    const handler = new FaultHandler(40, (src, dest, body) => said.push({ src, dest, body }));
     const tell = (body: object, src: unknown = 'c9') =>
       handler.filterLines([{ text: JSON.stringify({ src, dest: 'n1', body }) }]);
     return { handler, said, tell };
@@ -14,9 +13,9 @@ describe('the handler of inject requests', () => {
 
   test('sets the given values, keeps the others, and restores the initial value for null', () => {
     const { handler, said, tell } = open();
-    expect([handler.clockOffsetMs, handler.syncDelayMs]).toEqual([40, 3]);
+    expect([handler.clockOffsetMs, handler.syncDelayMs]).toEqual([40, 0]);
     expect(tell({ type: 'inject', msg_id: 4, clock_offset_ms: -500 })).toEqual([]);
-    expect([handler.clockOffsetMs, handler.syncDelayMs]).toEqual([-500, 3]);
+    expect([handler.clockOffsetMs, handler.syncDelayMs]).toEqual([-500, 0]);
     tell({ type: 'inject', msg_id: 5, sync_delay_ms: 70 });
     tell({ type: 'inject', clock_offset_ms: null });
     expect([handler.clockOffsetMs, handler.syncDelayMs]).toEqual([40, 70]);
@@ -36,7 +35,7 @@ describe('the handler of inject requests', () => {
     expect(tell({ type: 'inject', msg_id: 1, ...fields })).toEqual([]);
     expect(said).toMatchObject([{ body: { type: 'error', code: 12, in_reply_to: 1 } }]);
     expect(JSON.stringify(said)).toContain(text.replaceAll('"', ''));
-    expect([handler.clockOffsetMs, handler.syncDelayMs]).toEqual([40, 3]);
+    expect([handler.clockOffsetMs, handler.syncDelayMs]).toEqual([40, 0]);
   });
 
   test('passes on all other lines unchanged and in order', () => {

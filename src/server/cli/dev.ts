@@ -17,7 +17,6 @@ import {
 import { ERROR } from '../../../machines/error-codes.ts';
 import { command, flagOf, parse, repeated } from '../../cli/command.ts';
 import { untilInterrupted } from '../../cli/terminal.ts';
-import { openBrowser } from '../../host/browser.ts';
 import { monotonicMs } from '../../host/clock.ts';
 import { newToken } from '../../host/token.ts';
 import { formatMs, shortened } from '../../util/format.ts';
@@ -50,7 +49,6 @@ const DEV = command(
     '--inspect',
     `listen for a debugger at ${formatHostAndPort(INSPECTOR)}; deadlines are paused at breakpoints`,
   )
-  .option('--open', 'open the console in your browser')
   .addHelpText(
     'after',
     `
@@ -68,7 +66,7 @@ export async function devCommand(args: readonly string[]): Promise<number> {
   if (process.env[CHILD] !== undefined) return runDevNode(args);
   const given = parse(DEV, args);
   if (given === null) return 0;
-  const { operands, http, open, inspect, ...passed } = given;
+  const { operands, http, inspect, ...passed } = given;
   const [files] = operands;
   const nodeArgs = Object.entries({ ...passed, actors: files }).flatMap(([name, value]) =>
     [value].flat().map((one) => `${flagOf(name)}=${one}`),
@@ -100,7 +98,6 @@ Process  ${reloader.pid}
 
 Save ${files.join(' or ')} to reload; actors are preserved. Press Ctrl-C to stop.
 `);
-    if (open) openBrowser(reloader.consoleUrl);
     await interrupted;
     return 0;
   } finally {
