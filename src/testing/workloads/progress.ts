@@ -38,6 +38,8 @@ const PAUSE_MS = { first: 100, most: 1600 };
 const PATIENCE_MS = 1000;
 /** The most operations that a client performs only to get to a kind that depends on its earlier replies. */
 const MAX_DETOURS = 20;
+/** The most requests without a reply that are sent again. Each may cost a timeout. */
+const MAX_REPEATS = 3;
 /** A change of leader can cost one reply. A node fails if it omits the same one in so many scenarios in a row. */
 const OMISSIONS = 3;
 
@@ -179,6 +181,7 @@ export class ProgressCheck {
     const unanswered = rule === RECOVERY_RULE ? yield* this.#awaitReplies() : [];
     let failure =
       (yield* this.awaitOperations()) ??
+      (yield* this.#repeat(unanswered)) ??
       (yield* this.#serveEachKind()) ??
       (yield* this.#hearEachNode()) ??
       (yield* this.#findForgotten(unanswered));
@@ -230,11 +233,6 @@ export class ProgressCheck {
   /** Waits for the replies that no fault can have cost. @returns the requests that get none, and need not wait */
   *#awaitReplies(): Waiting<HistoryEvent[]> {
     const cluster = this.#cluster;
-    const toCall = ({ client, node, f, value }: HistoryEvent): OpenCall => ({
-      client: client!,
-      node: node!,
-      request: { ...(value as object), type: f },
-    });
     const list = () => {
       const all = listUnanswered(cluster.findQuietPeriod()).filter(
         ({ client, node }) => cluster.servers.includes(node!) && !cluster.hasLateReply(client!),
@@ -252,20 +250,41 @@ export class ProgressCheck {
     return unblocked.length > 0 ? unblocked : late;
   }
 
+  /** Sends some of these requests again, since no probe may have their arguments. A follower ignores them again. */
+  *#repeat(unanswered: readonly HistoryEvent[]): Waiting<Stall | null> {
+    const cluster = this.#cluster;
+    if (!this.#mayIgnoreRequests || cluster.workload.mustWait === undefined) return null;
+    for (const invocation of unanswered.slice(-MAX_REPEATS)) {
+      const { node, request } = toCall(invocation);
+      const operation = { f: invocation.f, value: invocation.value! };
+      const { outcome, failure } = yield* this.#attempt(
+        cluster.reserveClient(),
+        { operation, request },
+        node,
+      );
+      if (outcome === null) return failure;
+      if (hasDefiniteResult(outcome)) return this.#blame(invocation);
+    }
+    return null;
+  }
+
+  #blame({ node, client, f }: HistoryEvent): Stall {
+    const reason = this.#cluster.workload.mustWait ? ', and it need not wait' : '';
+    return {
+      nodes: [node!],
+      problem: `never replied to the "${f}" of ${client}, although no fault disturbed that request${reason}`,
+    };
+  }
+
   /** One of several servers may ignore a request, as a follower or another shard does, unless it serves the same later. */
   *#findForgotten(unanswered: readonly HistoryEvent[]): Waiting<Stall | null> {
-    const cluster = this.#cluster;
     const asked: HistoryEvent[] = [];
     for (const invocation of unanswered) {
-      const { node = '', client, f } = invocation;
+      const { node = '' } = invocation;
       if (asked.some((other) => other.node === node && isSameTarget(other, invocation))) continue;
       asked.push(invocation);
-      if (this.#mayIgnoreRequests && !(yield* this.#servesAgain(node, invocation))) continue;
-      const reason = cluster.workload.mustWait ? ', and it need not wait' : '';
-      return {
-        nodes: [node],
-        problem: `never replied to the "${f}" of ${client}, although no fault disturbed that request${reason}`,
-      };
+      if (!this.#mayIgnoreRequests || (yield* this.#servesAgain(node, invocation)))
+        return this.#blame(invocation);
     }
     return null;
   }
@@ -509,6 +528,11 @@ export class ProgressCheck {
     this.hasExcused ||= mustWait !== false;
     return mustWait;
   }
+}
+
+/** Only a protocol's own workload records all fields of a request. */
+function toCall({ client, node, f, value }: HistoryEvent): OpenCall {
+  return { client: client!, node: node!, request: { ...(value as object), type: f } };
 }
 
 function kindOf({ request, variant }: Probe): string {

@@ -139,6 +139,31 @@ describe('a semaphore', () => {
   });
 });
 
+describe('several servers whose requests have no key and never repeat', () => {
+  const printer = (isServed: (job: number, node: string, received: number) => boolean) =>
+    protocol({
+      node: chartOf({ received: 0 }, ['print'], (data, { job }, respond, node) => {
+        data.received += 1;
+        if (isServed(job, node, data.received)) respond({ type: 'print_ok' });
+      }),
+      workload: { operations: [({ serial }) => ({ type: 'print', job: serial })] },
+      requests: [[1, 2].map((job) => ['n1', { type: 'print', job }] as const)],
+      properties: [always('anything', () => true)],
+    });
+
+  it('must not forget one', () => {
+    const forgetful = printer((_job, _node, received) => received !== 2);
+    expect(findFailure(forgetful, 1, CALM)).toContain('never replied to the "print"');
+    expect(check(forgetful).property).toBe(RECOVERY_RULE);
+  });
+
+  it('may ignore those of another shard', () => {
+    const sharded = printer((job, node) => (job % 5 === 2) === (node === 'n2'));
+    expect(findFailure(sharded, 5, CALM)).toBeNull();
+    expect(check(sharded).verdict).toBe('holds');
+  });
+});
+
 describe('a node that replies only after the timeout of its client', () => {
   const slow = (body: AnyEventObject) => {
     const node = createMachine({
