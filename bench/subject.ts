@@ -1,6 +1,6 @@
 import { monotonicMs, sleep } from '../src/host/clock.ts';
 import { hasDefiniteResult } from '../src/testing/histories/index.ts';
-import { ClientRunner, type Observer } from '../src/testing/processes/clients.ts';
+import { ProcessClients } from '../src/testing/processes/clients.ts';
 import { ProcessCluster } from '../src/testing/processes/cluster.ts';
 import { LeaderWatch } from '../src/testing/processes/leader-watch.ts';
 import { Network } from '../src/testing/processes/network.ts';
@@ -8,6 +8,7 @@ import { Pace } from '../src/testing/processes/pace.ts';
 import type { Program } from '../src/testing/processes/program.ts';
 import { linKv } from '../src/testing/workloads/lin-kv.ts';
 import { clientTimeoutMs } from '../src/testing/workloads/maelstrom.ts';
+import { Recorder } from '../src/testing/workloads/recorder.ts';
 import type { Call, CallOutcome, Clients, Workload } from '../src/testing/workloads/workload.ts';
 import { percentilesOf } from '../src/util/percentiles.ts';
 import { Prng } from '../src/util/prng.ts';
@@ -47,13 +48,13 @@ export type Load = {
   readonly perSecond?: number;
 };
 
-class Meter implements Observer {
+class Meter extends Recorder {
   latenciesMs: number[] = [];
   failed = 0;
 
-  began(): void {}
+  override began(): void {}
 
-  ended(_process: number, _call: Call, outcome: CallOutcome, latencyMs: number): void {
+  override ended(_process: number, _call: Call, outcome: CallOutcome, latencyMs: number): void {
     if (hasDefiniteResult(outcome)) this.latenciesMs.push(latencyMs);
     else this.failed += 1;
   }
@@ -143,17 +144,18 @@ export class Subject {
   /** Waits until every node serves: until there is a leader, and all know it. */
   async ready(name: WorkloadName): Promise<void> {
     const clients = createWorkload(name, this.#nodes, this.#seed, 0);
-    const runner = this.#runner(clients, { began() {}, ended() {} });
+    const runner = this.#runner(clients, 0, new Meter(monotonicMs));
     const untilMs = monotonicMs() + READY_TIMEOUT_MS;
     for (const [client, node] of this.#nodes.entries()) {
-      const perform = runner.performer(client);
+      const perform = (call: Call) =>
+        new Promise<CallOutcome>((resolve) => runner.perform(node, client, call, resolve));
       while (!hasDefiniteResult(await perform(clients.next(client)))) {
         if (monotonicMs() > untilMs)
           throw new Error(`${node} serves no ${name} within ${READY_TIMEOUT_MS} ms`);
         await sleep(RETRY_MS);
       }
     }
-    runner.close();
+    await runner.close();
   }
 
   /** Measures for about `forMs`, after a while to warm up. */
@@ -172,10 +174,10 @@ export class Subject {
    */
   async measureEach(load: Load, times: number, warmUpMs: number): Promise<Figures[]> {
     const { clients, concurrency, forMs, perSecond = Number.POSITIVE_INFINITY } = load;
-    const meter = new Meter();
-    const runner = this.#runner(clients, meter);
+    const meter = new Meter(monotonicMs);
+    const runner = this.#runner(clients, concurrency, meter);
     const pace = new Pace(perSecond, new Prng(this.#seed), monotonicMs);
-    const working = runner.run(concurrency, pace);
+    runner.run(pace);
     await sleep(warmUpMs);
     const measured: Figures[] = [];
     let before = this.#counters();
@@ -190,8 +192,8 @@ export class Subject {
     // The clients finish what they began, but that belongs to no measurement any more.
     meter.restart();
     pace.end();
-    await working;
-    runner.close();
+    while (runner.awaitsReply) await sleep(RETRY_MS);
+    await runner.close();
     const [problem] = this.#problems;
     if (problem !== undefined) throw new Error(problem);
     return measured;
@@ -201,15 +203,19 @@ export class Subject {
     return this.#cluster.stop();
   }
 
-  #runner(clients: Clients, observer: Observer): ClientRunner {
+  #runner(drawn: Clients, count: number, recorder: Meter): ProcessClients {
     this.#rounds += 1;
-    return new ClientRunner(clients, {
+    return new ProcessClients({
+      drawn,
+      count,
+      prng: new Prng(this.#seed),
+      isUp: () => true,
       network: this.#network,
-      observer,
+      recorder,
       timeoutMs: clientTimeoutMs({}, 0, false),
       nowMs: monotonicMs,
       replies: this.#workload.replies,
-      firstClient: this.#rounds * 10_000,
+      firstAddress: this.#rounds * 10_000,
     });
   }
 

@@ -29,10 +29,10 @@ const MAX_TIMER_MS = 2 ** 31 - 1;
 /** A client chart in the process of the test. Its messages take the same network as those of the nodes. */
 export class ChartConnection implements ProcessClient {
   readonly id: string;
-  isClosed = false;
   server: string | undefined;
   readonly #options: ChartConnectionOptions;
   readonly chart: ChartClient;
+  #isClosed = false;
   #settle: ((reply: Reply) => void) | null = null;
 
   constructor(id: string, options: ChartConnectionOptions) {
@@ -57,19 +57,15 @@ export class ChartConnection implements ProcessClient {
         monitor.observe(id, cause, step, actor);
       },
       onError: (error) => {
-        this.isClosed = true;
+        this.#isClosed = true;
         this.#settle?.('no reply');
         onError(messageOf(error));
       },
     });
   }
 
-  get open(): ChartClient['open'] {
-    return this.isClosed ? null : this.chart.open;
-  }
-
   call(node: string, request: Request): Promise<Reply> {
-    if (this.isClosed) return Promise.resolve('no reply');
+    if (this.#isClosed) return Promise.resolve('no reply');
     const { network, replies } = this.#options;
     this.server = node;
     return new Promise((resolve) => {
@@ -86,13 +82,8 @@ export class ChartConnection implements ProcessClient {
     });
   }
 
-  /** A chart cannot be told to forget its operation, so this ends the client. */
-  giveUp(): void {
-    this.close();
-  }
-
   close(): void {
-    this.isClosed = true;
+    this.#isClosed = true;
     this.chart.stop();
     this.#settle?.('no reply');
   }

@@ -1,14 +1,13 @@
-import type { AnyEventObject } from 'xstate';
+import { setMaxListeners } from 'node:events';
+import { sleepActive, yieldToEventLoop } from '../../host/clock.ts';
 import type { ChartClient } from '../../maelstrom/protocol/chart-client.ts';
-import type { ScriptedRequest } from '../../maelstrom/protocol/definition.ts';
 import { truncated } from '../../util/format.ts';
 import { hasDefiniteResult } from '../histories/history.ts';
 import type { Sample } from '../report/summary.ts';
-import type { OpenCall } from '../workloads/progress.ts';
+import { ClientDriver, type DriverOptions, type OnReply } from '../workloads/client-driver.ts';
 import { Recorder } from '../workloads/recorder.ts';
 import { type ReplyShapes, replyProblem } from '../workloads/replies.ts';
-import { nextRequest, toScriptedReply } from '../workloads/requests.ts';
-import type { Call, CallOutcome, Clients, Reply, Request } from '../workloads/workload.ts';
+import type { Call, CallOutcome, Reply, Request } from '../workloads/workload.ts';
 import type { Body } from './envelope.ts';
 import type { Network } from './network.ts';
 import type { Pace } from './pace.ts';
@@ -32,16 +31,11 @@ const TIMEOUT_STEPS = 10;
 export type ProcessClient = {
   readonly id: string;
   call(node: string, request: Request, timeoutMs?: number): Promise<Reply>;
-  /** Ends the open call, if there is one, without a reply. */
-  giveUp(): void;
+  /** Ends the open call, if there is one, without a reply. The client is not used again. */
   close(): void;
-  /** Whether it can make no more calls. */
-  readonly isClosed?: boolean;
   /** The node that has served the latest call, if the client chooses its nodes itself. */
   readonly server?: string | undefined;
   readonly chart?: ChartClient;
-  /** The operation that a client chart has not completed. */
-  readonly open?: Omit<OpenCall, 'client'> | null;
   /** Whether a reply has arrived after its timeout. */
   readonly hasLateReply?: boolean;
 };
@@ -139,164 +133,87 @@ export class Client implements ProcessClient {
   }
 }
 
-/** Called for every operation. */
-export type Observer = {
-  began(process: number, call: Call, client: string): void;
-  redirect?(process: number, node: string): void;
-  ended(process: number, call: Call, outcome: CallOutcome, latencyMs: number): void;
-};
+export type ProcessClientsOptions = ClientOptions &
+  DriverOptions & {
+    readonly network: Network;
+    /** Starts the client with this name, if the protocol has a chart for its clients. */
+    readonly openChart?: ((id: string, replies: ReplyShapes) => ProcessClient) | undefined;
+    /** Called if a user's function that creates requests throws. `close` throws the error again. */
+    readonly onError?: () => void;
+  };
 
-/** Performs an operation. @param observer replaces that of the runner */
-export type Perform = (call: Call, observer?: Observer) => Promise<CallOutcome>;
+/** The clients of a run in real time. */
+export class ProcessClients extends ClientDriver {
+  readonly #options: ProcessClientsOptions;
+  readonly #connections = new Map<string, ProcessClient>();
+  readonly #closed = new AbortController();
+  readonly #errors: unknown[] = [];
+  #readers = 0;
 
-type Performer = { readonly perform: Perform; connection: ProcessClient; isBusy: boolean };
-
-export type ClientRunnerOptions = ClientOptions & {
-  readonly network: Network;
-  readonly observer: Observer;
-  readonly nowMs: () => number;
-  /** Clients are named `c` and a number, beginning with this one. */
-  readonly firstClient: number;
-  /** Starts the client with this name, if the protocol has a chart for its clients. */
-  readonly openChart?: ((id: string, replies: ReplyShapes) => ProcessClient) | undefined;
-};
-
-/**
- * Performs the operations of a workload's clients. If the outcome of an operation is unknown, the client continues
- * under a new process number, because the old process is still in the middle of that operation.
- */
-export class ClientRunner {
-  readonly #options: ClientRunnerOptions;
-  readonly #clients: Clients;
-  readonly #open = new Set<ProcessClient>();
-  /** The clients by their numbers in the workload. */
-  readonly #performers = new Map<number, Performer>();
-  #named: number;
-  #processes = 0;
-
-  constructor(clients: Clients, options: ClientRunnerOptions) {
-    this.#clients = clients;
+  constructor(options: ProcessClientsOptions) {
+    super(options);
     this.#options = options;
-    this.#named = options.firstClient;
+    setMaxListeners(0, this.#closed.signal);
   }
 
-  /** Runs `count` clients at the same time until the pace ends; resolves when all operations have ended. */
-  async run(count: number, pace: Pace): Promise<void> {
-    const work = async (client: number): Promise<void> => {
-      const perform = this.performer(client);
-      while (await pace.turn()) {
-        await perform(this.#clients.next(client));
-        while (this.#clients.continues?.(client)) await perform(this.#clients.next(client));
-      }
-    };
-    await Promise.all(Array.from({ length: count }, (_, client) => work(client)));
-  }
-
-  /** Lets each client make its call, and then go on as long as it continues. */
-  async runScript(script: readonly Call[]): Promise<void> {
-    const work = async (first: Call, client: number): Promise<void> => {
-      const perform = this.performer(client);
-      await perform(first);
-      while (this.#clients.continues?.(client)) await perform(this.#clients.next(client));
-    };
-    await Promise.all(script.map(work));
-  }
-
-  /**
-   * Opens a client that performs one operation after the other.
-   * @param client its number in the workload; -1 for a client that only reads at the end
-   */
-  performer(client: number): Perform {
-    const { nowMs } = this.#options;
-    const connection = this.#connect();
-    let process = this.#processes++;
-    const perform: Perform = async (call, observer = this.#options.observer) => {
-      if (own.connection.isClosed) own.connection = this.#connect();
-      observer.began(process, call, own.connection.id);
-      const beganMs = nowMs();
-      own.isBusy = true;
-      const reply = await own.connection.call(call.node, call.request, call.timeoutMs);
-      own.isBusy = false;
-      const outcome = this.#clients.ended(client, call, reply);
-      const { server: node = call.node } = own.connection;
-      if (node !== call.node) observer.redirect?.(process, node);
-      observer.ended(process, { ...call, node }, outcome, nowMs() - beganMs);
-      if (outcome.type === 'info') process = this.#processes++;
-      return outcome;
-    };
-    const own: Performer = { perform, connection, isBusy: false };
-    if (client >= 0) this.#performers.set(client, own);
-    return perform;
-  }
-
-  /** Lets a client of the load, or a new one, make one call. */
-  begin(client: number, call: Call, observer: Observer) {
-    if (!this.#performers.has(client)) this.performer(client);
-    const own = this.#performers.get(client)!;
-    let outcome: CallOutcome | null = null;
-    void own.perform(call, observer).then((ended) => {
-      outcome = ended;
+  /** Lets all clients perform operations until the pace ends. */
+  run(pace: Pace): void {
+    this.runLoad((client, go) => {
+      const turn = this.drawn.continues?.(client) || pace.turn();
+      this.#then(Promise.resolve(turn), (isDue) => isDue && go());
     });
-    return { name: own.connection.id, outcome: () => outcome };
   }
 
-  /** The numbers of the clients that wait for no outcome. */
-  listIdle(): number[] {
-    return [...this.#performers].flatMap(([client, { isBusy }]) => (isBusy ? [] : client));
-  }
-
-  /** The operations that client charts have not completed. */
-  listOpen(): OpenCall[] {
-    return [...this.#open].flatMap(({ id, open }) => (open ? { client: id, ...open } : []));
-  }
-
-  findChart(name: string): ChartClient | undefined {
-    return [...this.#open].find(({ id }) => id === name)?.chart;
+  /** Returns a function with which a new client performs an operation. */
+  openReader(recorder = this.recorder): (call: Call) => Promise<CallOutcome> {
+    const label = `reader ${this.#readers++}`;
+    return (call) => new Promise((resolve) => this.perform(label, -1, call, resolve, recorder));
   }
 
   hasLateReply(name: string): boolean {
-    return [...this.#open].some(({ id, hasLateReply }) => id === name && hasLateReply);
+    return this.#connections.get(name)?.hasLateReply === true;
   }
 
-  /**
-   * Lets a new client send these requests beside the workload.
-   * @param beforeRequest resolves when the request with this index may be sent; with false if it is too late
-   */
-  async runExtra(
-    requests: readonly ScriptedRequest[],
-    recorder: Recorder,
-    beforeRequest: (index: number, node: string) => Promise<boolean>,
-  ): Promise<void> {
-    const connection = this.#connect({ '*': [] });
-    const replies: AnyEventObject[] = [];
-    for (let next = nextRequest(requests, replies); next !== null; next = nextRequest(requests, replies)) {
-      if (!(await beforeRequest(replies.length, next.node))) return;
-      recorder.extraRequest(connection.id, next.node, next.request);
-      replies.push(toScriptedReply(await connection.call(next.node, next.request)));
-    }
+  /** Ends all open calls without a reply, and resolves when the history has them. */
+  async close(): Promise<void> {
+    this.#closed.abort();
+    for (const connection of this.#connections.values()) connection.close();
+    await yieldToEventLoop();
+    if (this.#errors.length > 0) throw this.#errors[0];
   }
 
-  #connect(replies = this.#options.replies ?? {}): ProcessClient {
+  protected after(delayMs: number, run: () => void): void {
+    const { signal } = this.#closed;
+    this.#then(sleepActive(delayMs, signal), () => signal.aborted || run());
+  }
+
+  protected exchange(name: string, call: Call, onReply: OnReply, isExtra: boolean): void {
+    if (this.#closed.signal.aborted) return;
+    const connection = this.#connections.get(name) ?? this.#connect(name, isExtra);
+    const replying = connection.call(call.node, call.request, call.timeoutMs);
+    this.#then(replying, (reply) => onReply(reply, connection.server ?? call.node));
+  }
+
+  #connect(name: string, isExtra: boolean): ProcessClient {
     const { network, timeoutMs, openChart } = this.#options;
-    const id = `c${this.#named}`;
-    this.#named += 1;
-    const connection = openChart?.(id, replies) ?? new Client(id, network, { timeoutMs, replies });
-    this.#open.add(connection);
+    const replies = isExtra ? { '*': [] } : (this.#options.replies ?? {});
+    const connection: ProcessClient =
+      openChart?.(name, replies) ?? new Client(name, network, { timeoutMs, replies });
+    this.#connections.set(name, connection);
+    if (connection.chart !== undefined) this.charts.set(name, connection.chart);
     return connection;
   }
 
-  /** Ends all open requests without a reply. */
-  giveUp(): void {
-    for (const client of this.#open) client.giveUp();
-  }
-
-  close(): void {
-    for (const client of this.#open) client.close();
+  #then<T>(promise: Promise<T>, run: (value: T) => void): void {
+    promise.then(run).catch((error) => {
+      this.#errors.push(error);
+      this.#options.onError?.();
+    });
   }
 }
 
 /** Also keeps the latency of each operation, for the progress line. */
-export class SamplingRecorder extends Recorder implements Observer {
+export class SamplingRecorder extends Recorder {
   readonly samples: Sample[] = [];
 
   override ended(process: number, call: Call, outcome: CallOutcome, latencyMs: number): void {

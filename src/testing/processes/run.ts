@@ -17,13 +17,12 @@ import { clientTimeoutMs, describeNoSuccess, successesIn } from '../workloads/ma
 import { describeAway, FINAL_READS_MS, type Waiting } from '../workloads/progress.ts';
 import type { Recorder } from '../workloads/recorder.ts';
 import type { ReplyShapes } from '../workloads/replies.ts';
-import { drawRequestTimes } from '../workloads/requests.ts';
 import { isLiveness } from '../workloads/user-protocol.ts';
 import type { Judgement } from '../workloads/verdict.ts';
-import type { Call, Clients, Reply, Request } from '../workloads/workload.ts';
+import type { Reply, Request } from '../workloads/workload.ts';
 import { hasFinalReads } from '../workloads/workload.ts';
 import { ChartConnection } from './chart-connection.ts';
-import { Client, ClientRunner, SamplingRecorder } from './clients.ts';
+import { Client, ProcessClients, SamplingRecorder } from './clients.ts';
 import { NO_LINE_BREAK, ProcessCluster, StartError } from './cluster.ts';
 import { FaultyProcesses } from './faulty-processes.ts';
 import { type ProcessFinding, ProcessFindings } from './findings.ts';
@@ -35,8 +34,6 @@ import { argsOf, type RunHost, type RunOptions } from './run-options.ts';
 import { WallClocks } from './wall-clocks.ts';
 
 const ASK_TIMEOUT_MS = 1000;
-/** How often a client looks whether the node for its next request runs again. */
-const RECONNECT_MS = 50;
 /** After the last fault, the cluster must report its members within this time. */
 const SETTLE_TIMEOUT_MS = 10_000;
 /** The number of the run's own first client, above those of the load and those that send `init`. */
@@ -190,7 +187,7 @@ export class ProcessRun {
   async start(): Promise<void> {
     if (!(await this.#startNodes())) return;
     const { workload, concurrency, mix, keys, nodes, settings } = this.options;
-    const clients = workload.clients({
+    const drawn = workload.clients({
       prng: this.#prng.fork(),
       count: concurrency,
       nodes: () => this.#servers,
@@ -198,27 +195,30 @@ export class ProcessRun {
       keys,
       settings,
     });
-    const runner = new ClientRunner(clients, {
+    const clients = new ProcessClients({
+      drawn,
+      count: concurrency,
+      prng: this.#prng,
       network: this.network,
       timeoutMs: this.#timeoutMs,
       replies: workload.replies,
-      observer: this.recorder,
+      recorder: this.recorder,
+      isUp: (node) => this.#cluster.member(node).isRunning,
+      onError: () => this.#abandon.abort(),
       nowMs: this.#host.nowMs,
       // A protocol's own requests have the same senders as in `check`. Its chart never sees those of `init`.
-      firstClient: workload.script ? 1 : nodes.length + 1,
+      firstAddress: workload.script ? null : nodes.length + 1,
       openChart: this.#host.monitor?.protocol.client
         ? (id, replies) => this.#openChart(id, replies)
         : undefined,
     });
     try {
-      const { clientsDone } = await this.#loadAndFaults(runner);
-      if (!this.#abandoned.aborted) await this.#recover(runner, clients, clientsDone);
-      runner.giveUp();
-      await clientsDone;
+      await this.#loadAndFaults(clients)
+        .then(() => this.#recover(clients))
+        .finally(() => clients.close());
       if (!this.#abandoned.aborted) this.#requireSuccesses();
       this.#blameLineBreak();
     } finally {
-      runner.close();
       this.network.close();
       await this.#cluster.stop();
     }
@@ -275,38 +275,20 @@ export class ProcessRun {
     return true;
   }
 
-  /** @returns a promise that resolves when the clients of the load have ended their operations */
-  async #loadAndFaults(runner: ClientRunner): Promise<{ readonly clientsDone: Promise<unknown> }> {
-    const { rate, concurrency, timeMs, workload } = this.options;
+  async #loadAndFaults(clients: ProcessClients): Promise<void> {
+    const { rate, timeMs, workload, extraRequests = [] } = this.options;
     const pace = new Pace(rate, this.#prng.fork(), this.#host.nowMs);
     const fromMs = this.sinceStartMs();
     this.#startFaults();
-    const working = workload.script ? runner.runScript(workload.script) : runner.run(concurrency, pace);
-    const clientsDone = Promise.all([working, this.#sendExtraRequests(runner, fromMs)]);
-    // A user's function that creates requests may throw. Its error is thrown again when the faults have ended.
-    clientsDone.catch(() => this.#abandon.abort());
+    if (workload.script) clients.runScript(workload.script, Number.POSITIVE_INFINITY);
+    else clients.run(pace);
+    for (const [index, requests] of extraRequests.entries())
+      clients.runExtra(`extra ${index}`, requests, timeMs);
     await sleepActive(timeMs, this.#abandoned);
     const toMs = this.sinceStartMs();
     pace.end();
     await this.#heal();
     this.load = { fromMs, toMs };
-    return { clientsDone };
-  }
-
-  /** Sends the protocol's requests that are not the workload's, each when its time has come and its node runs. */
-  async #sendExtraRequests(runner: ClientRunner, fromMs: number): Promise<void> {
-    const { extraRequests = [], timeMs } = this.options;
-    const healed = this.#healed.signal;
-    const sending = extraRequests.map((requests) => {
-      const timesMs = drawRequestTimes(requests.length, timeMs, this.#prng);
-      return runner.runExtra(requests, this.recorder, async (index, node) => {
-        await sleepActive(Math.max(0, fromMs + timesMs[index]! - this.sinceStartMs()), healed);
-        while (!healed.aborted && !this.#cluster.member(node).isRunning)
-          await sleepActive(RECONNECT_MS, healed);
-        return !healed.aborted;
-      });
-    });
-    await Promise.all(sending);
   }
 
   #startFaults(): void {
@@ -367,11 +349,11 @@ export class ProcessRun {
   }
 
   /** Checks that the cluster makes progress when the faults have ended. */
-  async #recover(runner: ClientRunner, clients: Clients, clientsDone: Promise<unknown>): Promise<void> {
-    const { workload, settings, rate, concurrency, recoveryTimeoutMs, servers } = this.options;
+  async #recover(clients: ProcessClients): Promise<void> {
+    if (this.#abandoned.aborted) return;
+    const { workload, settings, rate, recoveryTimeoutMs, servers } = this.options;
     const { monitor } = this.#host;
     const nodes = this.#faulty!.memberNames;
-    let reserved = concurrency;
     this.#recovery = new Recovery({
       workload,
       monitor,
@@ -382,24 +364,16 @@ export class ProcessRun {
       settings,
       faults: this.#faults!,
       prng: this.#prng.fork(),
-      recorder: this.recorder,
       limitMs: recoveryTimeoutMs,
       sendsProbes: rate > 0,
       nowMs: this.#host.nowMs,
       countMessages: () => this.network.sent.total,
       // A node that has failed the final reads needs no second finding.
       isAbandoned: () => this.#abandoned.aborted || this.findings.count > 0,
-      hasLateReply: (client) => runner.hasLateReply(client),
-      findChart: (client) => runner.findChart(client),
-      listIdle: () => runner.listIdle(),
-      listOpen: () => runner.listOpen(),
-      reserveClient: () => reserved++,
-      begin: (client, call, recorder) => runner.begin(client, call, recorder),
-      drain: () => this.#drain(clientsDone),
+      drain: () => this.#drain(clients),
       watchGoals: () => this.#watchGoals(),
       settle: (sinceMs) => this.#settle(sinceMs),
-      readFinally: (members, recorder) => this.#readFinally(members, runner, clients, recorder),
-      listFinalReads: () => clients.finalCalls(nodes[0]!),
+      readFinally: (members, recorder) => this.#readFinally(members, clients, recorder),
       onStall: (stall) =>
         this.#abandoned.aborted || this.#note('progress', stall.nodes.join(' '), stall.problem),
     });
@@ -409,10 +383,10 @@ export class ProcessRun {
     }
   }
 
-  *#drain(clientsDone: Promise<unknown>): Waiting<void> {
+  *#drain(clients: ProcessClients): Waiting<void> {
     const { monitor } = this.#host;
     yield* awaiting(this.#faulty!.settled());
-    if (!monitor?.protocol.client) yield* awaiting(clientsDone);
+    yield { ms: Number.POSITIVE_INFINITY, isDone: () => !clients.awaitsReply };
     // A fault lasts until the last message that it has delayed arrives.
     if (monitor) yield { ms: Math.max(0, this.network.arrivedMs - this.sinceStartMs()) };
   }
@@ -435,16 +409,11 @@ export class ProcessRun {
     yield { ms: Math.max(0, sinceMs + settleMs - this.#host.nowMs()) };
   }
 
-  *#readFinally(
-    members: readonly string[],
-    runner: ClientRunner,
-    clients: Clients,
-    recorder: Recorder,
-  ): Waiting<boolean> {
+  *#readFinally(members: readonly string[], clients: ProcessClients, recorder: Recorder): Waiting<boolean> {
     const { rate, workload } = this.options;
     // With `--rate 0`, Maelstrom makes only the final reads of the workloads that settle.
     if (rate === 0 && !workload.settles) return true;
-    return (yield* awaiting(this.#makeFinalCalls(members, runner, clients, recorder))) ?? false;
+    return (yield* awaiting(this.#makeFinalCalls(members, clients, recorder))) ?? false;
   }
 
   /**
@@ -453,8 +422,7 @@ export class ProcessRun {
    */
   async #makeFinalCalls(
     members: readonly string[],
-    runner: ClientRunner,
-    clients: Clients,
+    clients: ProcessClients,
     recorder: Recorder,
   ): Promise<boolean> {
     const { recoveryTimeoutMs: limitMs, workload, nodes } = this.options;
@@ -462,17 +430,14 @@ export class ProcessRun {
     const away = monitor ? (this.options.servers ?? nodes).filter((name) => !members.includes(name)) : [];
     const options: RecoveryOptions = {
       workload: workload.name,
-      clients,
+      clients: clients.drawn,
       nowMs: this.#host.nowMs,
       limitMs,
       abandoned: this.#abandoned,
       onLate: (node, problem) => this.#noteLate('progress', node, problem, limitMs, away),
       onUnsupported: (node, problem) => this.#note('workload', node, problem),
     };
-    const performer = () => {
-      const perform = runner.performer(-1);
-      return (call: Call) => perform(call, recorder);
-    };
+    const performer = () => clients.openReader(recorder);
     if (monitor && !hasFinalReads(workload)) {
       // The nodes of a protocol may ignore these reads. A client chart that does not complete one is found later.
       const reading = { ...options, limitMs: Math.min(limitMs, FINAL_READS_MS), onLate: () => {} };

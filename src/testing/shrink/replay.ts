@@ -322,7 +322,7 @@ export class Replay extends RecordedRun {
     const { client, call, recipe } = ofWorkload;
     if (this.workload.script !== undefined && !clients.drawn.continues?.(client)) return;
     const fresh = recipe === undefined ? call : this.generator.generate(recipe);
-    if (fresh !== null) clients.call(label, { ...fresh, node: call.node }, () => {}, client);
+    if (fresh !== null) clients.perform(label, client, { ...fresh, node: call.node });
   }
 
   #sendExtra(label: string): void {

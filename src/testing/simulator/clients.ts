@@ -1,13 +1,10 @@
-import type { AnyEventObject } from 'xstate';
 import type { Json } from '../../../machines/json.ts';
 import type { ChartClient } from '../../maelstrom/protocol/chart-client.ts';
-import type { ScriptedRequest } from '../../maelstrom/protocol/definition.ts';
 import type { Prng } from '../../util/prng.ts';
 import { hasDefiniteResult } from '../histories/history.ts';
-import type { OpenCall } from '../workloads/progress.ts';
+import { ClientDriver, type OnOutcome, type OnReply, RECONNECT_MS } from '../workloads/client-driver.ts';
 import { Recorder } from '../workloads/recorder.ts';
-import { drawRequestTimes, nextRequest, toScriptedReply } from '../workloads/requests.ts';
-import type { Call, CallOutcome, Clients as Drawn, Reply, Request, Workload } from '../workloads/workload.ts';
+import type { Call, CallOutcome, Reply, Workload } from '../workloads/workload.ts';
 import type { Network } from './network.ts';
 import type { Schedule } from './schedule.ts';
 import type { NetworkBody } from './trace.ts';
@@ -16,10 +13,6 @@ import type { NetworkBody } from './trace.ts';
 export const CLIENT_TIMEOUT_MS = 1000;
 /** After this time a session repeats a read with the same id. */
 const REPEAT_MS = 100;
-/**
- * How soon a session tries again to reach a node that is down. So its read is the first request to a restarted node.
- */
-const RECONNECT_MS = 10;
 
 export type ClientsOptions = {
   readonly workload: Workload;
@@ -51,36 +44,33 @@ export type EndedCall = {
   readonly isLost: boolean;
 };
 
-/** Performs the operations of a workload's clients in virtual time, and records the history. */
-export class Clients {
-  readonly recorder = new Recorder(() => this.#schedule.nowMs);
+/** The clients of a run in virtual time. */
+export class Clients extends ClientDriver {
+  /** For each client without a chart that waits for a reply, the function that ends its wait. */
+  readonly timeouts = new Map<string, () => void>();
+  /** The number of clients that `single` and `burst` have added. */
+  singles = 0;
   readonly #schedule: Schedule;
   readonly #prng: Prng;
   readonly #network: Network;
   readonly #options: ClientsOptions;
-  /** The workload's own clients, which choose the operations. */
-  readonly drawn: Drawn;
   /** The latest request of each client: how often it was sent, and how many copies and replies were lost. */
   readonly #requests = new Map<string, { readonly msgId: number; sent: number; lost: number }>();
-  readonly #addresses = new Map<string, string>();
-  readonly charts = new Map<string, ChartClient>();
-  /** The process of each client that uses `call`. */
-  readonly #callers = new Map<string, number>();
-  /** The clients that wait for the outcome of an operation, by their names. */
-  readonly #busy = new Set<string>();
   /** The clients that have got a reply after its timeout. */
-  readonly late = new Set<string>();
-  /** For each client without a chart that waits for a reply, the function that ends its wait. */
-  readonly timeouts = new Map<string, () => void>();
-  /** Called before each request. @param made null for one that is not the workload's */
-  onCall: ((label: string, made: { readonly client: number; readonly call: Call } | null) => void) | null =
-    null;
-  #probingClients = 0;
-  #processes = 0;
-  /** The number of clients that `single` and `burst` have added. */
-  singles = 0;
+  readonly #late = new Set<string>();
 
   constructor(schedule: Schedule, prng: Prng, network: Network, options: ClientsOptions) {
+    const { workload, count, nodes, keys, maelstrom } = options;
+    const nowMs = () => schedule.nowMs;
+    super({
+      drawn: workload.clients({ prng: prng.fork(), count, nodes: () => nodes, keys }),
+      count,
+      prng,
+      recorder: new Recorder(nowMs),
+      firstAddress: maelstrom === undefined || workload.script !== undefined ? null : 1,
+      nowMs,
+      isUp: (node) => network.isUp(node),
+    });
     this.#schedule = schedule;
     this.#prng = prng;
     this.#network = network;
@@ -89,136 +79,29 @@ export class Clients {
       const request = this.#requests.get(client);
       if (request !== undefined && request.msgId === msgId) request.lost += 1;
     };
-    const { workload, count, nodes, keys } = options;
-    this.drawn = workload.clients({ prng: prng.fork(), count, nodes: () => nodes, keys });
   }
 
   get timeoutMs(): number {
     return this.#options.maelstrom?.timeoutMs ?? CLIENT_TIMEOUT_MS;
   }
 
-  /** The clients so far, in the order of their addresses. */
-  get labels(): Iterable<string> {
-    return this.#addresses.keys();
-  }
-
-  /** The name that nodes see for a client. */
-  addressOf(label: string): string {
-    const { maelstrom, workload } = this.#options;
-    if (maelstrom === undefined || workload.script !== undefined) return label;
-    const address = this.#addresses.get(label) ?? `c${this.#addresses.size + 1}`;
-    this.#addresses.set(label, address);
-    return address;
-  }
-
-  /** Lets all clients perform operations until `untilMs`, each at this rate and one at a time. */
+  /** Lets all clients perform operations until `untilMs`, each at this rate. */
   run(opsPerSecond: number, untilMs: number): void {
+    const [schedule, prng] = [this.#schedule, this.#prng];
     const { script } = this.#options.workload;
-    if (script !== undefined) return this.#runScript(script, untilMs);
-    if (opsPerSecond === 0) return;
-    const waitMs = () => this.#prng.waitMs(opsPerSecond);
-    for (let client = 0; client < this.#options.count; client += 1) {
-      let process = this.#processes++;
-      const next = () => {
-        this.#schedule.after(
-          waitMs(),
-          () => {
-            if (this.#schedule.nowMs >= untilMs) return;
-            this.#perform(`c${client}`, client, process, this.drawn.next(client), ({ type }) => {
-              // The operation may still be in flight, so the client continues as a new process.
-              if (type === 'info') process = this.#processes++;
-              next();
-            });
-          },
-          waitMs,
-        );
-      };
-      next();
+    if (script !== undefined) {
+      // In some runs the calls overlap, and in others they are far apart.
+      const fromMs = prng.between(0, untilMs / 4);
+      const spanMs = prng.pick([5, 100, untilMs / 2]);
+      this.runScript(script, untilMs, () => fromMs + prng.between(0, spanMs));
+    } else if (opsPerSecond > 0) {
+      const waitMs = () => prng.waitMs(opsPerSecond);
+      this.runLoad((_, go) => schedule.after(waitMs(), () => schedule.nowMs < untilMs && go(), waitMs));
     }
   }
 
-  /** Makes each call once, when its node is up. In some runs the calls overlap, and in others they are far apart. */
-  #runScript(script: readonly Call[], untilMs: number): void {
-    const fromMs = this.#prng.between(0, untilMs / 4);
-    const spanMs = this.#prng.pick([5, 100, untilMs / 2]);
-    for (const [client, first] of script.entries()) {
-      const send = (call: Call) => {
-        if (this.#network.isUp(call.node))
-          this.#perform(`c${client + 1}`, client, this.#processes++, call, () => {
-            if (this.drawn.continues?.(client)) send(this.drawn.next(client));
-          });
-        else if (this.#schedule.nowMs <= untilMs) this.#schedule.after(RECONNECT_MS, () => send(call));
-      };
-      this.#schedule.after(fromMs + this.#prng.between(0, spanMs), () => send(first));
-    }
-  }
-
-  /** Lets a new client send these requests beside the workload. The history notes them, but its checker ignores them. */
-  runExtra(label: string, requests: readonly ScriptedRequest[], loadMs: number): void {
-    const timesMs = drawRequestTimes(requests.length, loadMs, this.#prng);
-    const replies: AnyEventObject[] = [];
-    const sendNext = () => {
-      const next = nextRequest(requests, replies);
-      if (next === null || this.#schedule.nowMs >= loadMs) return;
-      const waitMs = this.#network.isUp(next.node)
-        ? timesMs[replies.length]! - this.#schedule.nowMs
-        : RECONNECT_MS;
-      if (waitMs > 0) return void this.#schedule.after(Math.max(waitMs, 1), sendNext);
-      this.sendExtra(label, next.node, next.request, (reply) => {
-        replies.push(toScriptedReply(reply));
-        this.#schedule.after(0, sendNext);
-      });
-    };
-    sendNext();
-  }
-
-  /** Sends one request that is not the workload's. */
-  sendExtra(label: string, node: string, request: Request, onReply: (reply: Reply) => void): void {
-    const name = this.addressOf(label);
-    this.onCall?.(label, null);
-    this.recorder.extraRequest(name, node, request);
-    this.#exchange(name, { node, request, operation: { f: request.type } }, onReply);
-  }
-
-  /** Makes one call of the workload. A client remains the same process until an outcome is unknown. */
-  call(label: string, call: Call, onReply: (reply: Reply) => void, client = -1): void {
-    const process = this.#callers.get(label) ?? this.#processes++;
-    this.#callers.set(label, process);
-    this.#perform(label, client, process, call, ({ type }, reply) => {
-      if (type === 'info') this.#callers.delete(label);
-      onReply(reply);
-    });
-  }
-
-  /** The operations that client charts have not completed. */
-  listOpen(): OpenCall[] {
-    return [...this.charts].flatMap(([client, { open }]) => (open ? { client, ...open } : []));
-  }
-
-  /** Whether a client without a chart waits for a reply. */
-  get awaitsReply(): boolean {
-    return this.#options.openChart === undefined && this.#busy.size > 0;
-  }
-
-  /** The clients that wait for no outcome. */
-  listIdle(): number[] {
-    const all = Array.from({ length: this.#options.count + this.#probingClients }, (_, client) => client);
-    return all.filter((client) => !this.#busy.has(this.addressOf(`c${client}`)));
-  }
-
-  /** The number of a further client. */
-  reserve(): number {
-    return this.#options.count + this.#probingClients++;
-  }
-
-  /** Lets a client of the load, or one from `reserve`, make one call. */
-  begin(client: number, call: Call, recorder: Recorder) {
-    let outcome: CallOutcome | null = null;
-    const done = (ended: CallOutcome) => {
-      outcome = ended;
-    };
-    this.#perform(`c${client}`, client, this.#processes++, call, done, recorder);
-    return { name: this.addressOf(`c${client}`), outcome: () => outcome };
+  hasLateReply(name: string): boolean {
+    return this.#late.has(name);
   }
 
   /** Whether the workload has plain reads and writes, for `single`. */
@@ -231,7 +114,7 @@ export class Clients {
     const call = this.drawn.single?.(kind, node);
     if (call === undefined) return;
     this.singles += 1;
-    this.#perform(`c-${this.singles}`, -1, this.#processes++, call, () => {});
+    this.perform(`c-${this.singles}`, -1, call);
   }
 
   /** Lets new clients each make one call of the workload. */
@@ -240,7 +123,7 @@ export class Clients {
     for (let made = 0; made < count && workload.script === undefined; made += 1) {
       this.singles += 1;
       const client = this.#options.count + nodes.length + this.singles;
-      this.#perform(`c-${this.singles}`, client, this.#processes++, this.drawn.next(client), () => {});
+      this.perform(`c-${this.singles}`, client, this.drawn.next(client));
     }
   }
 
@@ -249,7 +132,6 @@ export class Clients {
    * @returns a function that ends the attempts
    */
   finish(node: string, done: () => void, recorder = this.recorder): () => void {
-    const process = this.#processes++;
     const calls = this.drawn.finalCalls(node)[Symbol.iterator]();
     let isStopped = false;
     const next = (call: Call | undefined) => {
@@ -260,7 +142,7 @@ export class Clients {
         else if (this.#options.maelstrom) this.#schedule.after(REPEAT_MS, () => next(call));
         else next(call);
       };
-      this.#perform(`c-${node}`, -1, process, call, onOutcome, recorder);
+      this.perform(`c-${node}`, -1, call, onOutcome, recorder);
     };
     next(calls.next().value);
     return () => {
@@ -270,44 +152,38 @@ export class Clients {
 
   /** Records what a client has seen without a request, such as the events of a stream. */
   observe(operation: Call['operation'], value: Json): void {
-    const process = this.#processes++;
+    const process = this.reserveProcess();
     this.recorder.add({ process, type: 'invoke', ...operation });
     this.recorder.add({ process, type: 'ok', ...operation, value });
   }
 
-  #perform(
-    label: string,
-    client: number,
-    process: number,
-    call: Call,
-    done: (outcome: CallOutcome, reply: Reply) => void,
-    recorder = this.recorder,
-  ): void {
-    const name = this.addressOf(label);
-    this.onCall?.(label, { client, call });
-    recorder.began(process, call, name);
-    this.#busy.add(name);
+  override perform(label: string, client: number, call: Call, done?: OnOutcome, recorder?: Recorder): void {
     const startedMs = this.#schedule.nowMs;
-    this.#exchange(name, call, (reply, node, isLost) => {
-      this.#busy.delete(name);
-      this.#options.validateReply(call, reply);
-      const outcome = this.drawn.ended(client, call, reply);
-      if (node !== call.node) recorder.redirect(process, node);
-      recorder.ended(process, { ...call, node }, outcome);
+    const onOutcome: OnOutcome = (outcome, reply) => {
+      const { sent = 0, lost = 0 } = this.#requests.get(this.addressOf(label)) ?? {};
+      const isLost = reply === 'no reply' && lost > 0 && lost >= sent;
       this.#options.onEnd({ call, startedMs, outcome, reply, isLost });
-      done(outcome, reply);
-    });
+      done?.(outcome, reply);
+    };
+    super.perform(label, client, call, onOutcome, recorder);
   }
 
-  /** Gives a call to the client's chart, or else sends its request and waits for the reply until the timeout. */
-  #exchange(name: string, call: Call, onReply: (reply: Reply, node: string, isLost: boolean) => void): void {
+  protected after(delayMs: number, run: () => void): void {
+    this.#schedule.after(delayMs, run);
+  }
+
+  protected exchange(name: string, call: Call, onValidReply: OnReply, isExtra: boolean): void {
+    const onReply: OnReply = (reply, server) => {
+      if (!isExtra) this.#options.validateReply(call, reply);
+      onValidReply(reply, server);
+    };
     const { node, operation } = call;
     const { f, session } = operation;
     const { maelstrom, openChart } = this.#options;
     if (openChart !== undefined) {
       const chart = this.charts.get(name) ?? openChart(name);
       this.charts.set(name, chart);
-      return chart.perform(node, call.request, (reply, server) => onReply(reply, server, false));
+      return chart.perform(node, call.request, onReply);
     }
     const msgId = maelstrom ? (this.#requests.get(name)?.msgId ?? 0) + 1 : this.recorder.events.length;
     const request = { msgId, sent: 0, lost: 0 };
@@ -318,14 +194,14 @@ export class Clients {
       isOver = true;
       this.#schedule.cancel(timeout);
       this.timeouts.delete(name);
-      onReply(reply, node, reply === 'no reply' && request.lost > 0 && request.lost >= request.sent);
+      onReply(reply, node);
     };
     const giveUp = () => end('no reply');
     const timeout = this.#schedule.after(call.timeoutMs ?? this.timeoutMs, giveUp);
     this.timeouts.set(name, giveUp);
     this.#network.attachClient(name, (reply) => {
       if (reply.in_reply_to === msgId && !isOver) end(this.#shrunk(reply));
-      else this.late.add(name);
+      else this.#late.add(name);
     });
     const body = { ...this.#grown(call.request as NetworkBody), msg_id: msgId };
     const isRepeated = !maelstrom && session !== undefined && (f === 'read' || f === 'ryw_read');

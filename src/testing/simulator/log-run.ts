@@ -102,7 +102,7 @@ export class LogRun extends SimulatedRun<SimulationStats> implements ClusterWatc
    */
   *#playScenario(): Phase {
     const { clients, schedule } = this;
-    const client = clients.reserve();
+    const client = clients.reserveClient();
     for (const step of clients.drawn.scenario!(client)) {
       const call = { ...step()!, node: this.prng.pick(this.#members()).name };
       const { outcome } = clients.begin(client, call, clients.recorder);

@@ -2,6 +2,7 @@ import type { Prng } from '../../util/prng.ts';
 import { crashesNode } from '../faults/grammar.ts';
 import { listOutages, mayReturn, Outage } from '../faults/outage.ts';
 import type { FaultScheduler } from '../faults/scheduler.ts';
+import type { ClientDriver } from '../workloads/client-driver.ts';
 import {
   describeAway,
   FINAL_READS_MS,
@@ -26,18 +27,8 @@ import type { PropertyMonitor } from './property-monitor.ts';
 const FIRST_LOOK_MS = 1000;
 
 /** What `Recovery` needs of a run of `sim` or `test` whose faults have ended. */
-export type RecoveringRun = Pick<
-  ProbedCluster,
-  | 'workload'
-  | 'clients'
-  | 'limitMs'
-  | 'nowMs'
-  | 'listIdle'
-  | 'reserveClient'
-  | 'listOpen'
-  | 'hasLateReply'
-  | 'findChart'
-> & {
+export type RecoveringRun = Pick<ProbedCluster, 'workload' | 'limitMs' | 'nowMs'> & {
+  readonly clients: ClientDriver;
   /** Absent if the nodes are not those of a user's protocol. */
   readonly monitor: PropertyMonitor | undefined;
   readonly nodes: readonly string[];
@@ -48,13 +39,11 @@ export type RecoveringRun = Pick<
   readonly settings: Settings | undefined;
   readonly faults: FaultScheduler;
   readonly prng: Prng;
-  readonly recorder: Recorder;
   /** Whether the check may send requests of its own. */
   readonly sendsProbes: boolean;
   /** The number of messages between nodes so far. */
   countMessages(): number;
   isAbandoned(): boolean;
-  begin(client: number, call: Call, recorder: Recorder): ReturnType<ProbedCluster['begin']>;
   /** Waits for the messages that the faults have delayed, and for the load's clients without a chart. */
   drain(): Waiting<void>;
   /** @returns whether the protocol's goals were watched */
@@ -66,7 +55,6 @@ export type RecoveringRun = Pick<
    * @returns whether some node has served all of them
    */
   readFinally(nodes: readonly string[], recorder: Recorder): Waiting<boolean>;
-  listFinalReads(): Iterable<Call>;
   onStall(stall: Stall): void;
 };
 
@@ -85,7 +73,7 @@ export class Recovery {
 
   constructor(run: RecoveringRun) {
     this.#run = run;
-    this.#recorder = run.recorder;
+    this.#recorder = run.clients.recorder;
     this.#away = run.stopped;
     for (const rule of this.#listRules()) {
       const waiver = run.monitor && findWaiver(rule, run.monitor.protocol, run.nodes, run.stopped);
@@ -146,7 +134,10 @@ export class Recovery {
       const stall = yield* new ProgressCheck(this.#describe([])).awaitOperations();
       if (stall !== null) return this.#stall(stall);
     } else
-      yield { ms: workload.script ? run.limitMs : FINAL_READS_MS, isDone: () => run.listOpen().length === 0 };
+      yield {
+        ms: workload.script ? run.limitMs : FINAL_READS_MS,
+        isDone: () => run.clients.listOpen().length === 0,
+      };
     if (hasFinalReads(workload) && this.#isDue(RECOVERY_RULE)) {
       // The final reads observe its effects.
       const startMs = run.nowMs();
@@ -162,9 +153,9 @@ export class Recovery {
     if (hasFinalReads(workload)) {
       // The checker takes no write after the final reads.
       this.messages = run.countMessages();
-      this.#recorder = run.recorder.copy(({ f }) => f !== 'final_read' && f !== 'final_poll');
+      this.#recorder = run.clients.recorder.copy(({ f }) => f !== 'final_read' && f !== 'final_poll');
     }
-    const reads = hasRead || hasFinalReads(workload) ? [] : [...run.listFinalReads()];
+    const reads = hasRead || hasFinalReads(workload) ? [] : this.#listFinalReads();
     const probes = reads.map((read) => ({
       ...read,
       variant: `of key ${JSON.stringify(read.operation.key)}`,
@@ -245,6 +236,10 @@ export class Recovery {
     this.#run.onStall(stall);
   }
 
+  #listFinalReads(): Call[] {
+    return [...this.#run.clients.drawn.finalCalls(this.#run.nodes[0]!)];
+  }
+
   #listServers(): string[] {
     return this.#run.servers.filter((name) => !this.#away.includes(name));
   }
@@ -252,7 +247,7 @@ export class Recovery {
   #describe(extraProbes: readonly Probe[]): ProbedCluster {
     const run = this.#run;
     const recorder = this.#recorder;
-    const { monitor, workload } = run;
+    const { monitor, workload, clients } = run;
     const findLastFault = (matches: (fault: string) => boolean) =>
       recorder.events.findLast(({ process, f }) => process === 'nemesis' && matches(f.replace(/-end$/, '')))
         ?.index ?? -1;
@@ -269,10 +264,15 @@ export class Recovery {
       away: this.#away,
       extraProbes,
       // A program may have died without exiting. The final reads would show that, but some workloads have none.
-      asksEveryNode:
-        monitor === undefined && !hasFinalReads(workload) && [...run.listFinalReads()].length === 0,
+      asksEveryNode: monitor === undefined && !hasFinalReads(workload) && this.#listFinalReads().length === 0,
       isOver: () => run.isAbandoned() || monitor?.hasLeft === true,
-      begin: (client, call) => run.begin(client, call, recorder),
+      clients: clients.drawn,
+      hasLateReply: (client) => clients.hasLateReply(client),
+      findChart: (client) => clients.charts.get(client),
+      listIdle: () => clients.listIdle(),
+      listOpen: () => clients.listOpen(),
+      reserveClient: () => clients.reserveClient(),
+      begin: (client, call) => clients.begin(client, call, recorder),
       history: () => recorder.events,
       isUndisturbed: ({ index }) => isAfterFaults(index),
       findQuietPeriod() {
@@ -294,7 +294,7 @@ export class Recovery {
 
 function findViolation(
   run: RecoveringRun,
-  history = run.recorder.events,
+  history = run.clients.recorder.events,
   away = run.stopped,
 ): Headline | undefined {
   const { workload, settings } = run;

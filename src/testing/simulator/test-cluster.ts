@@ -205,7 +205,7 @@ class ScriptedRun extends ProtocolRun {
     // Inside an event of the run, a chart that fails ends the run with its failure.
     this.schedule.after(0, () => {
       if (operation === undefined) this.clients.sendExtra(client, node, request, onReply);
-      else this.clients.call(client, { node, request, operation }, onReply);
+      else this.clients.perform(client, -1, { node, request, operation }, (_, reply) => onReply(reply));
     });
     return {
       wait: () => {
