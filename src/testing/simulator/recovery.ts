@@ -25,6 +25,8 @@ import type { PropertyMonitor } from './property-monitor.ts';
 
 /** The time after which the final reads are first tried during an outage. */
 const FIRST_LOOK_MS = 1000;
+/** On reliable links, these faults lose nothing. Nodes without timers cannot tell them from a slow network. */
+const DELAYS = ['pause', 'partition', 'isolate', 'bridge', 'reorder', 'late', 'clock-skew'];
 
 /** What `Recovery` needs of a run of `sim` or `test` whose faults have ended. */
 export type RecoveringRun = Pick<ProbedCluster, 'workload' | 'limitMs' | 'nowMs'> & {
@@ -253,8 +255,12 @@ export class Recovery {
         ?.index ?? -1;
     const lastFault = findLastFault((fault) => fault !== 'request');
     const lastLoss = findLastFault(losesRepliesOfOneNode);
+    const hasOnlyDelays =
+      monitor?.protocol.network.lossy === false &&
+      run.faults.bands.every(({ fault }) => DELAYS.includes(fault));
     const isAfterFaults = (index: number) => {
       if (run.countMessages() === 0) return index > lastLoss;
+      if (hasOnlyDelays && monitor?.hasNoTimers) return true;
       // A cluster may still change its leader after the last fault, and so lose a reply.
       return run.faults.bands.length === 0 || (run.nodes.length === 1 && index > lastFault);
     };

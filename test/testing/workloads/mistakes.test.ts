@@ -1,6 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { type AnyEventObject, createMachine, enqueueActions, raise } from 'xstate';
 import { always, protocol, reply } from '../../../src/maelstrom/protocol/index.ts';
+import { readNemesis } from '../../../src/testing/faults/grammar.ts';
 import { check } from '../../../src/testing/model-check/check.ts';
 import { RECOVERY_RULE } from '../../../src/testing/workloads/progress.ts';
 import { findFailure } from './campaign.ts';
@@ -155,6 +156,18 @@ describe('several servers whose requests have no key and never repeat', () => {
     const forgetful = printer((_job, _node, received) => received !== 2);
     expect(findFailure(forgetful, 1, CALM)).toContain('never replied to the "print"');
     expect(check(forgetful).property).toBe(RECOVERY_RULE);
+  });
+
+  it.each([false, true])('on reliable links with partitions, a lost forward fails the run: %s', (forgets) => {
+    const node = chartOf({ received: 0 }, ['print', 'forward'], (data, event, respond) => {
+      if (event.type === 'print') return respond({ type: 'forward', event }, { type: '', src: 'n1' });
+      data.received += 1;
+      if (!forgets || data.received !== 15) respond({ type: 'print_ok' }, event.event);
+    });
+    const { workload, properties } = printer(() => true);
+    const forwarding = protocol({ node, workload, properties, network: { lossy: false } } as never);
+    const failure = findFailure(forwarding, 3, { ...CALM, seconds: 5, nemesis: readNemesis('partition@1') });
+    expect(failure).toEqual(forgets ? expect.stringContaining('never replied') : null);
   });
 
   it('may ignore those of another shard', () => {
