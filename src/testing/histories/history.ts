@@ -7,9 +7,9 @@ export type Json = null | boolean | number | string | readonly Json[] | { readon
  * `info` the process has ended, and its client continues with a new process number.
  *
  * Some `fail`s are observations. A node that refuses a cas has read the register at one moment between invocation and
- * completion. Such a refusal is recorded as `fail` with the `error` {@link KEY_DOES_NOT_EXIST} (the key was absent at
- * that moment) or {@link PRECONDITION_FAILED} (it had another value than `from`), and is checked like a read. The
- * same holds for a read that fails with {@link KEY_DOES_NOT_EXIST}. A `fail` with any other `error`, or none, is no
+ * completion. Such a refusal is recorded as `fail` with the `error` `key-does-not-exist` (the key was absent at
+ * that moment) or `precondition-failed` (it had another value than `from`), and is checked like a read. The
+ * same holds for a read that fails with `key-does-not-exist`. A `fail` with any other `error`, or none, is no
  * observation.
  */
 export type HistoryEvent = {

@@ -40,9 +40,9 @@ type Report = (
  * gaps of any size. The time is linear in the size of the history, apart from sorting the offsets of each key.
  *
  * - `send` has a `key`. Its `value` is a message that is unique for the key, and on ok `[offset, message]`.
- * - `poll` and `final_poll` have {@link Offsets} as their value, and on ok {@link Polled}. A poll from an offset above 0
- *   continues an earlier one.
- * - `commit_offsets`, and `list_committed_offsets` on ok, have {@link Offsets}. These lead only to notes.
+ * - `poll` and `final_poll` have `{ [key]: offset }` as their value, and on ok `{ [key]: [offset, message][] }`.
+ *   A poll from an offset above 0 continues an earlier one.
+ * - `commit_offsets`, and `list_committed_offsets` on ok, have offsets, too. These lead only to notes.
  *
  * An acknowledged message that no poll returned is an anomaly. At the end of a log, it is one only if the history has
  * a `final_poll`; otherwise the verdict is unknown. Some histories of Maelstrom have final polls without their
