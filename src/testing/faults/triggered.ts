@@ -1,3 +1,4 @@
+import { cross } from 'd3-array';
 import type { Fault, FaultyCluster, InjectedFault } from './fault.ts';
 import { kill, killed } from './kill.ts';
 import { duplicate } from './messages.ts';
@@ -23,26 +24,32 @@ const CUT = {
 
 /**
  * A responder knows of a decision that its successor must recover. A coordinator in its second round, such as a leader
- * that has just been elected, leaves proposals that conflict with those of its successor.
+ * that has just been elected, leaves proposals that conflict with those of its successor. So does a leader that still receives
+ * requests, and it then steps down in time to compete in the next election.
  */
-const isolate: Fault<'coordinator' | null> = {
+const isolate: Fault<'coordinator' | 'one-way' | null> = {
   ...CUT,
   name: 'isolate',
   help: 'a node that has just responded to a client is cut off in a minority, and the previous one returns',
-  parameter: { words: { coordinator: 'a node that has just begun its second round of broadcasts' } },
+  parameter: {
+    words: {
+      coordinator: 'a node that has just begun its second round of broadcasts',
+      'one-way': 'the minority still receives messages',
+    },
+  },
   trigger: {
-    chance({ kind, isRare }, whom) {
-      if (whom === 'coordinator') return kind === 'next round' && isRare ? 0.65 : 0;
+    chance({ kind, isRare }, variant) {
+      if (variant === 'coordinator') return kind === 'next round' && isRare ? 0.65 : 0;
       return kind !== 'response' ? 0 : isRare ? 0.6 : 0.2;
     },
-    maxDelaysMs: (whom) => (whom === 'coordinator' ? [0, 100] : [0]),
+    maxDelaysMs: (variant) => (variant === 'coordinator' ? [0, 100] : [0]),
     pauseMs: 0,
   },
-  inject(cluster) {
+  inject(cluster, variant) {
     // No other node takes over from one that is assumed never to fail.
     if (cluster.failures?.of(cluster.sender!.name) === 'none') return null;
     const [minority, majority] = splitAtSender(cluster);
-    return separate(cluster, minority, majority);
+    return separate(cluster, minority, majority, variant === 'one-way');
   },
 };
 
@@ -123,15 +130,16 @@ function separate(
   cluster: FaultyCluster,
   nodes: readonly string[],
   others: readonly string[],
+  isOneWay = false,
 ): InjectedFault | null {
   const [here, there] = [[...nodes], [...others]];
   for (const client of cluster.listPeerClients?.() ?? [])
     cluster.prng.pick<string[]>([here, there, []]).push(client);
   if (there.length === 0) return null;
-  const links = here.flatMap((a) => there.flatMap((b) => [[a, b] as const, [b, a] as const]));
+  const links = [...cross(here, there), ...(isOneWay ? [] : cross(there, here))];
   return {
     nodes,
-    text: `${here.join(' ')} | ${there.join(' ')}`,
+    text: `${here.join(' ')} | ${there.join(' ')}${isOneWay ? ', one way' : ''}`,
     lastsMs: [800, 3500],
     end: cluster.cut(links),
   };

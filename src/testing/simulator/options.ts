@@ -88,6 +88,7 @@ export type SimulatedProtocol = Assumptions & {
   /** Whether `--workload` has replaced the module's own. */
   readonly isWorkloadReplaced?: boolean;
   readonly safetyOnly?: boolean;
+  readonly hasClientChart?: boolean;
   readonly nodes: number;
 };
 
@@ -306,13 +307,16 @@ const PROTOCOL_FAULTS = [
  * Consecutive seeds take these faults in turn, so that a short campaign has them all. No run has all of them, because one
  * fault can prevent the states that another needs. With `none`, a run has only faults at random times.
  */
-function listTurns({ workload, roles }: SimulatedProtocol): readonly string[] {
+function listTurns({ workload, roles, hasClientChart }: SimulatedProtocol): readonly string[] {
   const competition = 'bridge,reboot,replay,duplicate:0.3';
   const succession = 'isolate,replay,duplicate:0.3,reorder:0.1';
   if (workload === null) return ['none', 'none', 'none', competition];
   // Where another role chooses the primary, `focusOnRole` finds more than interrupted elections do.
   if (roles.length > 1) return ['none', 'none', succession, competition, 'none'];
-  return ['isolate,isolate:coordinator,loss:0.1', 'none', succession, competition];
+  const elections = 'isolate:one-way,isolate:coordinator,duplicate:0.3';
+  // Client charts retry, so they give a leader that still receives the same requests as its successor, in another order.
+  const takeover = hasClientChart ? succession.replace('isolate', 'isolate:one-way') : succession;
+  return [elections, 'none', takeover, competition];
 }
 
 /** The share of its other faults that a run with triggered faults keeps. Wrong clocks hinder none, so they all stay. */

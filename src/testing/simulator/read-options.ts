@@ -120,6 +120,7 @@ export function summarizeProtocol(protocol: ProtocolDefinition): SimulatedProtoc
     network,
     roles: roles.map(({ name, count, failures }) => ({ name, count, failures })),
     ...(safetyOnly && { safetyOnly }),
+    ...(protocol.client !== null && { hasClientChart: true }),
     mode: defaultModeOf(protocol),
     nodes: countNodes(protocol),
   };
