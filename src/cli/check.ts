@@ -27,6 +27,7 @@ import {
   judgeSearches,
 } from '../testing/model-check/report.ts';
 import type { CheckResult, Progress as SearchProgress } from '../testing/model-check/result.ts';
+import { fitSentence } from '../testing/steps/print.ts';
 import { type Conclusion, conclude, formatUnchecked, type Judgement } from '../testing/workloads/verdict.ts';
 import type { TraceRecord } from '../trace/format.ts';
 import { counted, formatNumber } from '../util/format.ts';
@@ -180,7 +181,7 @@ function printDetail({ json, quiet }: RunOptions, text: string): void {
 /** Prints what was not checked, and the last line. @returns the exit code */
 function printVerdict(options: RunOptions, { line, unchecked, exitCode }: Conclusion): number {
   printDetail(options, ['', ...formatUnchecked(unchecked), ''].join('\n'));
-  if (!options.json) process.stdout.write(`${line.split('\n', 1)[0]}\n`);
+  if (!options.json) process.stdout.write(`${fitSentence(line.split('\n', 1)[0]!)}\n`);
   return exitCode;
 }
 

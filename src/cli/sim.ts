@@ -9,7 +9,7 @@ import { loadProtocol } from '../maelstrom/protocol/load.ts';
 import { stepWithStockXState } from '../runtime/step.ts';
 import { checkTargets } from '../testing/faults/grammar.ts';
 import { openReport, writeReport } from '../testing/report/file.ts';
-import { type ExplainedFailure, shrinkFailure } from '../testing/shrink/index.ts';
+import { type ExplainedFailure, repeatLogs, shrinkFailure } from '../testing/shrink/index.ts';
 import { SimulatedCampaign } from '../testing/simulator/campaign.ts';
 import {
   MOST_DRAWN_NODES,
@@ -19,7 +19,7 @@ import {
 } from '../testing/simulator/options.ts';
 import { ProtocolRun } from '../testing/simulator/protocol-run.ts';
 import { checkNames, linkOf, optionsFor, summarizeProtocol } from '../testing/simulator/read-options.ts';
-import { describeOptions, failureLine, formatCommands, formatEvidence } from '../testing/simulator/report.ts';
+import { describeOptions, failureLine, formatCommands } from '../testing/simulator/report.ts';
 import {
   createRun,
   type FinishedRun,
@@ -31,14 +31,12 @@ import {
   type Watchers,
   type WorkerReply,
 } from '../testing/simulator/task.ts';
+import { fitSentence } from '../testing/steps/print.ts';
 import { WORKLOADS } from '../testing/workloads/index.ts';
 import { bindToNodes, planRequests } from '../testing/workloads/user-protocol.ts';
 import { type Conclusion, conclude, formatConclusion, listGaps } from '../testing/workloads/verdict.ts';
 import type { TraceSink } from '../trace/format.ts';
 import { diagnose } from '../ui/play/diagnose.ts';
-import { shrinkFaults } from '../ui/play/explain.ts';
-import { faultsText } from '../ui/play/explanation-text.ts';
-import { counted } from '../util/format.ts';
 import { UsageError } from '../util/usage.ts';
 import { flagOf } from './command.ts';
 import { type Observers, openObservers } from './observers.ts';
@@ -127,10 +125,10 @@ async function runOne(given: SimArguments, seed: number): Promise<number> {
   const options = optionsFor(given, seed);
   checkNames(options);
   const observers = await watch(given, options);
-  printDetail(given, describeOptions(options));
+  printDetail(given, fitSentence(describeOptions(options)));
   const explain = createExplainer(given, options);
-  // The observers of a protocol get its shrunk run, so they must wait for the verdict.
-  const isLive = !(given.shrinks && options.protocol);
+  // The observers get the shrunk run, so they must wait for the verdict.
+  const isLive = !given.shrinks;
   const run = runTask(taskOf(given, options), {
     observe: print,
     ...(isLive && watchersOf(given, observers, explain)),
@@ -185,7 +183,7 @@ async function runMany(given: SimArguments, seed: number, pool: WorkerPool): Pro
 }
 
 function printConclusion({ json, quiet }: SimArguments, conclusion: Conclusion): void {
-  if (!json) print(quiet ? `${conclusion.line}.` : formatConclusion(conclusion).join('\n'));
+  if (!json) print(quiet ? `${conclusion.line}.` : formatConclusion(conclusion).map(fitSentence).join('\n'));
 }
 
 /**
@@ -235,31 +233,21 @@ function createExplainer(given: SimArguments, options: SimulationOptions): Expla
 function explainRun(given: SimArguments, options: SimulationOptions, failure: string): ExplainedFailure {
   stepWithStockXState(given.isStock);
   const run = createRun(options);
-  if (!(run instanceof ProtocolRun)) {
-    const diagnosis = withoutConsole(() => diagnose(options, failure));
-    const rows = diagnosis.steps.map(({ t, text }) => ({ timeMs: t, text }));
-    return { diagnosis, lines: formatEvidence(rows, diagnosis) };
-  }
-  if (!given.shrinks) return shrinkFailure(run.definition, options, failure, { shrinks: false });
-  return whileShrinking(given, options, failure, (onProgress) =>
-    shrinkFailure(run.definition, options, failure, { onProgress }),
-  );
-}
-
-/** Prints the verdict first, and shows progress, because shrinking takes seconds. */
-function whileShrinking<T>(
-  given: SimArguments,
-  { seed }: SimulationOptions,
-  failure: string,
-  shrink: (onProgress: (describe: () => string) => void) => T,
-): T {
-  printDetail(given, `\nSeed ${seed} FAILED: ${failure.replace(/^FAILED: /, '')}`);
+  const { shrinks, json, quiet } = given;
+  // The verdict comes first, because shrinking takes seconds.
+  if (shrinks)
+    printDetail(
+      given,
+      `\n${fitSentence(`Seed ${options.seed} FAILED: ${failure.replace(/^FAILED: /, '')}`)}`,
+    );
   const progress = new ProgressLine();
-  const result = withoutConsole(() =>
-    shrink((describe) => given.json || given.quiet || progress.show(describe)),
-  );
+  const onProgress = (describe: () => string) => json || quiet || progress.show(describe);
+  const explained =
+    run instanceof ProtocolRun
+      ? shrinkFailure(run.definition, options, failure, { shrinks, onProgress })
+      : withoutConsole(() => diagnose(options, failure, { shrinks, onProgress }));
   progress.end();
-  return result;
+  return explained;
 }
 
 /** Feeds the observers and the report. The verdict of a failed run gets its diagnosis. */
@@ -275,32 +263,24 @@ function watchersOf({ report }: SimArguments, observers: Observers | null, expla
 function followUp(
   given: SimArguments,
   options: SimulationOptions,
-  { failure }: RunOutcome,
+  { failure, hasDroppedLogs }: RunOutcome,
   explain: Explainer,
 ): void {
   if (failure === null || (given.json && !given.shrinks)) return;
-  // Our own nodes take too many steps to list, so only their faults are shrunk.
-  const smallest =
-    given.shrinks && !given.quiet && options.protocol === undefined
-      ? whileShrinking(given, options, failure, (onProgress) =>
-          shrinkFaults(options, (runs) => onProgress(() => `shrinking: ${counted(runs, 'replay')}`)),
-        )
-      : null;
   const { diagnosis, lines, shrunk } = explain(failure);
-  const replay = smallest && replayCommand(smallest.options);
-  if (given.json)
-    return print(JSON.stringify({ shrunk: shrunk ?? (smallest && { faults: smallest.faults, replay }) }));
-  const link = linkOf(options);
+  if (hasDroppedLogs) repeatLogs(options, explain(failure));
+  if (given.json) return print(JSON.stringify({ shrunk: shrunk ?? null }));
+  const link = linkOf(shrunk?.options ?? options);
   const page = process.env.ACTORUM_PLAY_URL || pathToFileURL(playPageFile()).href;
   const details = [
     ...lines,
-    ...(smallest === null ? [] : ['', faultsText(smallest).join('\n   '), `smallest: ${replay}`]),
     '',
     ...formatCommands(options, listFlags(given)),
+    ...(shrunk?.options ? [`smallest: ${replayCommand(shrunk.options, '--no-shrink')}`] : []),
     ...(link === null ? [] : [`watch: ${page}#${link}`]),
   ];
   printDetail(given, `${details.join('\n')}\n`);
-  print(failureLine(options, diagnosis));
+  print(fitSentence(failureLine(options, diagnosis)));
 }
 
 function listFlags({ isStock, shrinks }: SimArguments): string[] {
@@ -308,12 +288,12 @@ function listFlags({ isStock, shrinks }: SimArguments): string[] {
 }
 
 function taskOf(
-  { isStock, verbose, tail, json, quiet, runs }: SimArguments,
+  { isStock, verbose, tail, json, quiet, runs, shrinks }: SimArguments,
   options: SimulationOptions,
 ): SimulationTask {
-  if (quiet && !json) return { options, isStock, wanted: NOTHING };
+  if (quiet && !json) return { options, isStock, shrinks, wanted: NOTHING };
   const result = runs === 1 ? 'always' : 'after a failure';
-  return { options, isStock, wanted: { verbose: verbose && !json, tail, json, result } };
+  return { options, isStock, shrinks, wanted: { verbose: verbose && !json, tail, json, result } };
 }
 
 /** Performs runs in this process. It prints the lines of `--verbose` at once. */

@@ -2,3 +2,8 @@
 export function terminalWidth(): number {
   return globalThis.process?.stdout?.columns || 120;
 }
+
+/** Whether the output goes to a terminal. */
+export function isTerminal(): boolean {
+  return globalThis.process?.stdout?.isTTY === true;
+}

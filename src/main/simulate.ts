@@ -1,5 +1,5 @@
 import type { ProtocolDefinition } from '../maelstrom/protocol/definition.ts';
-import { shrinkFailure } from '../testing/shrink/index.ts';
+import { repeatLogs, shrinkFailure } from '../testing/shrink/index.ts';
 import { SimulatedCampaign } from '../testing/simulator/campaign.ts';
 import { simulatedNodes } from '../testing/simulator/options.ts';
 import { ProtocolRun } from '../testing/simulator/protocol-run.ts';
@@ -61,11 +61,12 @@ export function simulate(protocol: ProtocolDefinition, options: SimulateOptions 
     const campaign = new SimulatedCampaign();
     for (let index = 0; index < runs; index += 1) {
       const run = optionsOf(index);
-      const { outcome } = runTask({ options: run, isStock: false, wanted: WANTED });
+      const { outcome } = runTask({ options: run, isStock: false, wanted: WANTED, shrinks: true });
       if (outcome.failure !== null) {
-        const { diagnosis, lines: steps } = shrinkFailure(protocol, run, outcome.failure);
-        const lines = [...outcome.lines, ...steps, '', ...formatCommands(run)];
-        throw new Error([failureLine(run, diagnosis), '', ...lines].join('\n'));
+        const explained = shrinkFailure(protocol, run, outcome.failure);
+        if (outcome.hasDroppedLogs) repeatLogs(run, explained);
+        const lines = [...outcome.lines, ...explained.lines, '', ...formatCommands(run)];
+        throw new Error([failureLine(run, explained.diagnosis), '', ...lines].join('\n'));
       }
       campaign.add(run, outcome);
     }

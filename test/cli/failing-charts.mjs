@@ -1,5 +1,5 @@
 import { always, protocol, reply, rpc, send } from 'actorum/protocol';
-import { assign, createMachine } from 'xstate';
+import { assign, createMachine, enqueueActions } from 'xstate';
 
 /** Makes ids with a read and a write of one key, which are not atomic. */
 export function counter(dest) {
@@ -60,3 +60,19 @@ export const unanswered = () =>
     requests: [['n1', { type: 'go' }]],
     properties: [always('n1 is idle', ({ n1 }) => n1.matches('idle'))],
   });
+
+/** A store on one node that logs each request, and creates the reply of this type without enqueuing it. */
+export function forgetting(forgotten) {
+  const actions = enqueueActions(({ context, event: { type, key, value, from, to }, enqueue }) => {
+    // biome-ignore lint/suspicious/noConsole: the chart under test logs.
+    console.info('got %s', type);
+    if (type !== 'write' && !(key in context)) return enqueue(reply({ type: 'error', code: 20 }));
+    if (type === 'read') return enqueue(reply({ type: 'read_ok', value: context[key] }));
+    if (type === 'cas' && context[key] !== from) return enqueue(reply({ type: 'error', code: 22 }));
+    enqueue.assign({ [key]: value ?? to });
+    if (`${type}_ok` === forgotten) reply({ type: forgotten });
+    else enqueue(reply({ type: `${type}_ok` }));
+  });
+  const node = createMachine({ on: { read: { actions }, write: { actions }, cas: { actions } } });
+  return protocol({ node, workload: 'lin-kv', failures: 'none' });
+}

@@ -9,7 +9,8 @@ import {
 } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
-import { afterAll, describe, expect, it } from 'vitest';
+import { format } from 'node:util';
+import { afterAll, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { checkCommand } from '../../src/cli/check.ts';
 import { simCommand } from '../../src/cli/sim.ts';
 import { runCommand } from '../support/command.ts';
@@ -120,5 +121,36 @@ describe('a failed simulation', () => {
     const text = await simulate('withoutRead()', '--nodes 1');
     expect(text).toMatch(/n1 {2}read from c\d+ +IGNORED/);
     expect(text).toMatch(/no timer runs\n +No message is in flight/);
+  });
+});
+
+describe('a store that forgets a reply', () => {
+  async function forget(type: string, rate: number) {
+    const log = vi.spyOn(console, 'info').mockImplementation(() => {});
+    onTestFinished(() => log.mockRestore());
+    const text = await simulate(`forgetting('${type}')`, `--nodes 1 --rate ${rate}`);
+    const steps = [...text.matchAll(/^ +([\d.]+ s) {2}n1 {2}(\w+)/gm)];
+    return { text, steps, logs: log.mock.calls.map((values) => format(...values)) };
+  }
+
+  it.each([
+    ['the load', 30, 'never replied'],
+    ['the recovery', 0, 'did not reply'],
+  ])('has two steps, and their log lines, if %s meets the bug', async (_, rate, problem) => {
+    const { text, steps, logs } = await forget('cas_ok', rate);
+    expect(text).toContain(`Seed 1 FAILED: n1 ${problem}`);
+    expect(steps.map(([, , type]) => type)).toEqual(['write', 'cas']);
+    expect(logs).toEqual(steps.map(([, time, type]) => `[${time} n1] got ${type}`));
+    expect(text).toMatch(/^reply\(\) at charts.mjs:\d+.* never ran/m);
+  });
+
+  it('does not list each retry of a hang', async () => {
+    const { text, steps } = await forget('write_ok', 0);
+    expect(steps.filter(([, , type]) => type === 'write')).toHaveLength(3);
+    expect(text).toMatch(/\d+ steps are like those above/);
+  });
+
+  it('keeps its log lines if it passes', async () => {
+    expect((await forget('none', 10)).logs).toContainEqual(expect.stringContaining('got cas'));
   });
 });

@@ -38,7 +38,7 @@ it('a node warns about an edited chart, and the simulator rebuilds it', () => {
   expect(node.stderr).toMatch(/raft\.machine\.ts has changed.*npm run build/);
   expect(node.stdout).toBe('');
 
-  const sim = actorum('sim --seed 1 --nodes 3 --nemesis none --time-limit 2');
+  const sim = actorum('sim --seed 1 --nodes 3 --nemesis none --time-limit 2 --no-shrink');
   expect(sim.stdout).toMatch(/^FAILED: .*durable\. n\d sends n\d its vote\.response .* no vote/m);
   expect(actorum('node').stderr).not.toContain('out of date');
 });

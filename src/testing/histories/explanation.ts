@@ -245,8 +245,9 @@ function abridge(lines: readonly string[], most: number): string[] {
 /**
  * Describes an operation on one line, such as
  * `client c3 at n1: cas [1,2] ok at index 7 (events 4 to 9, 1.5 to 2.3 ms)`.
+ * @param when replaces the text in parentheses
  */
-export function describeOperation(operation: RecordedOperation): string {
+export function describeOperation(operation: RecordedOperation, when?: string): string {
   const { invocation, completion, process, f, outcome } = operation;
   if (process === INITIAL_PROCESS) return `the initial value ${show(invocation.value)}`;
   const reads = f === 'read' || f === 'ryw_read';
@@ -263,5 +264,5 @@ export function describeOperation(operation: RecordedOperation): string {
   const shown = completion?.shownIndex === undefined ? '' : ` at index ${completion.shownIndex}`;
   const server = completion?.servedBy === undefined ? '' : ` by ${completion.servedBy}`;
   const asked = invocation.node === undefined ? '' : ` at ${invocation.node}`;
-  return `${clientOf(operation)}${asked}: ${f}${value}${creates} ${outcome}${error}${shown}${server} (${events}, ${times})`;
+  return `${clientOf(operation)}${asked}: ${f}${value}${creates} ${outcome}${error}${shown}${server} (${when ?? `${events}, ${times}`})`;
 }

@@ -60,12 +60,13 @@ export function contradiction(title: string, others: readonly Evidence[], culpri
 }
 
 /** `client c3 at n1, 120.5 to 122.0 ms, event 17` */
-export function originOf(operation: RecordedOperation): string {
+export function originOf(operation: RecordedOperation, when?: string): string {
   const { outcome, invocation, completion } = operation;
-  const end = outcome === 'info' ? 'ms, outcome unknown' : `to ${completion?.timeMs.toFixed(1)} ms`;
-  const when = `${invocation.timeMs.toFixed(1)} ${end}${outcome === 'fail' ? ', failed' : ''}`;
+  const end = outcome === 'info' ? 'ms' : `to ${completion?.timeMs.toFixed(1)} ms`;
+  const remark = { ok: '', fail: ', failed', info: ', outcome unknown' }[outcome];
   const at = invocation.node === undefined ? '' : ` at ${invocation.node}`;
-  return `${clientOf(operation)}${at}, ${when}, event ${invocation.index}`;
+  if (when !== undefined) return `${clientOf(operation)}${at}, ${when}${remark}`;
+  return `${clientOf(operation)}${at}, ${invocation.timeMs.toFixed(1)} ${end}${remark}, event ${invocation.index}`;
 }
 
 /** The node that got the request, for a sentence. */

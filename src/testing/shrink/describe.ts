@@ -1,3 +1,4 @@
+import { group, max } from 'd3-array';
 import type { AnyMachineSnapshot } from 'xstate';
 import { ROOT } from '../../maelstrom/protocol/node-actor.ts';
 import { roleOf } from '../../maelstrom/protocol/roles.ts';
@@ -13,6 +14,7 @@ import {
   listMissingReenters,
   type Snapshots,
   type Step,
+  type Taken,
 } from '../steps/record.ts';
 import { describeBody, valueText } from '../steps/values.ts';
 import type { LogEvent, RecordedRun, Sent } from './recorded-run.ts';
@@ -27,7 +29,11 @@ export type RunDescription = {
 };
 
 /** The most events before the recovery, which a shrunk run hardly exceeds, and the most rows at each end of it. */
-const MAX_ROWS = { underFaults: 400, recoveryStart: 40, recoveryEnd: 8 };
+export const MAX_ROWS = { underFaults: 400, recoveryStart: 40, recoveryEnd: 8 };
+export const NOT_ALL_STEPS = {
+  timeMs: 0,
+  text: 'the earlier steps are not shown; --inspect has all of them',
+};
 /** A step tells when its message was sent if that is longer ago, or if a later one of its type has been sent. */
 const OLD_MS = 200;
 const NOTHING: Snapshots = new Map();
@@ -56,13 +62,14 @@ export function describeRun(run: RecordedRun, untilMs: number): RunDescription {
   const earlier = underFaults.splice(0, underFaults.length - MAX_ROWS.underFaults);
   for (const event of earlier) describer.follow(event);
   const rows: Row[] = underFaults.flatMap((event) => describer.describe(event));
-  if (earlier.length > 0)
-    rows.unshift({ timeMs: 0, text: 'the earlier steps are not shown; --inspect has all of them' });
+  if (earlier.length > 0) rows.unshift(NOT_ALL_STEPS);
   if (healed >= 0) {
     const { timeMs } = log[healed]!;
     const steps = log.slice(healed + 1).flatMap((event) => describer.describe(event));
-    const recovery = shorten(foldRepeats(steps), MAX_ROWS.recoveryStart, MAX_ROWS.recoveryEnd);
-    if (rows.length > 0) rows.push({ timeMs, text: FAULTS_END });
+    const folded = foldRepeats(Number.isFinite(untilMs) ? steps : foldRetries(steps));
+    const recovery = shorten(folded, MAX_ROWS.recoveryStart, MAX_ROWS.recoveryEnd);
+    const hadFaults = run.cluster.faults.bands.some(({ fromMs }) => fromMs <= timeMs);
+    if (rows.length > 0 && hadFaults) rows.push({ timeMs, text: FAULTS_END });
     rows.push(...[...listOutages(run, timeMs, untilMs), ...recovery].sort((a, b) => a.timeMs! - b.timeMs!));
   }
   return {
@@ -70,6 +77,20 @@ export function describeRun(run: RecordedRun, untilMs: number): RunDescription {
     states: describer.describeEnd(healed >= 0 && !Number.isFinite(untilMs)),
     notes: listMissingReenters(describer.effects),
   };
+}
+
+/** A hang ends in retries that differ only in their numbers. Keeps two of each kind of step, and the last step. */
+function foldRetries(steps: readonly Step[]): readonly Row[] {
+  const kinds = group(steps.keys(), (index) => {
+    const { node, event, changes, sends } = steps[index]!;
+    const fields = changes.map((change) => change.replace(/=.*/, ''));
+    return [node, event, fields, sends].join().replace(/(?<!\bn)\d+/g, '');
+  });
+  const end = 1 + (max(kinds.values(), ([first, second]) => second ?? first) ?? 0);
+  const retries = steps.slice(end, -1);
+  return retries.length < 3
+    ? steps
+    : [...steps.slice(0, end), hide(retries, 'are like those above'), steps.at(-1)!];
 }
 
 function shorten(rows: Row[], start: number, end: number): Row[] {
@@ -90,7 +111,7 @@ function listOutages({ cluster }: RecordedRun, healedMs: number, untilMs: number
 }
 
 class Describer {
-  readonly effects: Effects[] = [];
+  readonly effects: (Effects & Taken)[] = [];
   readonly #run: RecordedRun;
   readonly #snapshots = new Map<string, Map<string, AnyMachineSnapshot>>();
   readonly #down = new Set<string>();

@@ -1,8 +1,14 @@
 import { max } from 'd3-array';
+import type { Diagnosis } from '../../trace/format.ts';
+import { roundTime } from '../../trace/tracer.ts';
+import { formatSeconds } from '../../util/format.ts';
 import { describeOperation } from '../histories/explanation.ts';
 import type { Contradiction } from '../histories/index.ts';
+import { operations, type RecordedOperation } from '../histories/operations.ts';
 import { originOf } from '../histories/problems.ts';
-import type { RunResult } from '../simulator/run.ts';
+import { simulatedNodes } from '../simulator/options.ts';
+import type { RunResult, SimulatedRun } from '../simulator/run.ts';
+import { type Row, stepText } from '../steps/print.ts';
 import { hasFinalReads, headlineText, type Workload } from '../workloads/workload.ts';
 
 /** What a failed run has violated. */
@@ -34,8 +40,24 @@ export function findEvidentMs(result: RunResult, workload: Workload): number {
   );
 }
 
-/** The violated rule and how it was violated, with the nodes and the operations involved. */
-export function summarizeFailure(result: RunResult, names: readonly string[]) {
+/** When a finished run had shown its failure. */
+export function findFailedMs({ workload, schedule }: SimulatedRun<object>, result: RunResult): number {
+  return Math.min(findEvidentMs(result, workload), schedule.nowMs);
+}
+
+/** The request that a failure names as never answered, if it was made by this time. */
+export function findForgotten({ failure, history }: RunResult, byMs: number): RecordedOperation | undefined {
+  return operations(history, false).findLast(
+    ({ invocation: { f, client, timeMs }, completion }) =>
+      timeMs <= byMs &&
+      completion?.error === 'no reply' &&
+      failure?.includes(`never replied to the "${f}" of ${client},`),
+  );
+}
+
+/** The violated rule and how it was violated, with the nodes, the steps and the operations involved. */
+export function createDiagnosis(result: RunResult, rows: readonly Row[], failedMs: number): Diagnosis {
+  const names = simulatedNodes(result.options);
   const failure = result.failure!;
   const contradiction = isFromHistory(result) ? result.verdict.contradictions[0] : undefined;
   const sentences = contradiction === undefined ? failure.split(/\. (.*)/s, 2) : [failure];
@@ -44,24 +66,31 @@ export function summarizeFailure(result: RunResult, names: readonly string[]) {
   const summary = sentences.map((sentence) => sentence.replace(/\.?$/, '.'));
   return {
     summary,
-    nodes: namesIn(summary.join(' ')).filter((name) => names.includes(name)),
+    nodes: [...new Set(summary.join(' ').match(/\bn\d+\b/g))].filter((name) => names.includes(name)),
+    index: null,
+    t: roundTime(failedMs),
+    steps: rows.map((row) => ({ t: roundTime(row.timeMs!), text: stepText(row, ' · ') })),
     ...(contradiction && { operations: describeOperations(contradiction) }),
   };
-}
-
-/** The names of simulated nodes in a text, each once. */
-export function namesIn(text: string): string[] {
-  return [...new Set(text.match(/\bn\d+\b/g))];
 }
 
 /** One line for each operation, with the reason why it must precede the next one if they form a cycle. */
 function describeOperations({ operations, labels, remarks, cycle }: Contradiction): string[] {
   const lines = operations.map((operation, i) => {
+    const when = describeTimes(operation);
     const text =
-      labels === undefined ? describeOperation(operation) : `${labels[i]}  (${originOf(operation)})`;
+      labels === undefined
+        ? describeOperation(operation, when)
+        : `${labels[i]}  (${originOf(operation, when)})`;
     const remark = cycle?.[i]?.reason ?? remarks?.[i];
     return remark === undefined ? text : `${text}: ${remark}`;
   });
   const hidden = lines.length - MAX_OPERATIONS;
   return hidden > 0 ? [`… ${hidden} earlier`, ...lines.slice(hidden)] : lines;
+}
+
+/** The times of an operation, in the format of the steps. */
+function describeTimes({ invocation, completion, outcome }: RecordedOperation): string {
+  const from = formatSeconds(invocation.timeMs, 3);
+  return outcome === 'info' ? `from ${from}` : `${from} to ${formatSeconds(completion!.timeMs, 3)}`;
 }

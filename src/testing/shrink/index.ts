@@ -1,16 +1,18 @@
 import { withoutConsole } from '../../host/virtual-globals.ts';
 import type { ProtocolDefinition } from '../../maelstrom/protocol/definition.ts';
+import { listDroppedActions } from '../../maelstrom/protocol/dropped-action.ts';
 import type { Diagnosis, TraceSink } from '../../trace/format.ts';
-import { roundTime } from '../../trace/tracer.ts';
 import { counted } from '../../util/format.ts';
 import type { SimulationOptions } from '../simulator/options.ts';
 import { formatEvidence, listAnomalies } from '../simulator/report.ts';
 import type { SimulatedRun } from '../simulator/run.ts';
-import { formatSection, type Row, stepText } from '../steps/print.ts';
+import { createRun } from '../simulator/task.ts';
+import { fitSentence, formatSection, type Row } from '../steps/print.ts';
 import { countSteps, describeRun } from './describe.ts';
-import { findEvidentMs, summarizeFailure } from './failure.ts';
+import { createDiagnosis, findEvidentMs, findForgotten } from './failure.ts';
 import { RecordedRun } from './recorded-run.ts';
 import { Replay } from './replay.ts';
+import { EPSILON_MS } from './script.ts';
 import { Shrinker, underFaults } from './shrinker.ts';
 
 /** A failed run, for the terminal, the report and the viewer. */
@@ -23,9 +25,10 @@ export type ExplainedFailure = {
     readonly failure: string;
     /** The steps among the rows. Those of a recovery are left out where they repeat. */
     readonly steps: number;
-    readonly originalSteps: number;
     readonly replays: number;
     readonly rows: readonly Row[];
+    /** Present if options alone describe it. */
+    readonly options?: SimulationOptions;
     /** The same run again, before its first step. */
     create(records: TraceSink | null): SimulatedRun<object>;
   };
@@ -49,6 +52,7 @@ export function shrinkFailure(
   { shrinks = true, onProgress }: ShrinkOptions = {},
 ): ExplainedFailure {
   const original = new RecordedRun(protocol, options);
+  const dropped = listDroppedActions(() => withoutConsole(() => original.advance(Number.POSITIVE_INFINITY)));
   // A chart that is not deterministic may end differently this time.
   const repeated = { ...withoutConsole(() => original.run()), failure };
   const shrinker = new Shrinker(original, repeated, ({ best, replays }) =>
@@ -61,27 +65,33 @@ export function shrinkFailure(
   const { best, replays, isExhausted } = shrinker;
   const { run, result } = best ?? { run: original, result: repeated };
   const untilMs = best?.setup.recovers === false ? run.schedule.nowMs : findEvidentMs(result, run.workload);
-  const { rows, states, notes } = describeRun(run, untilMs);
-  const diagnosis: Diagnosis = {
-    ...summarizeFailure(result, run.cluster.names),
-    index: null,
-    t: roundTime(Math.min(untilMs, run.schedule.nowMs)),
-    steps: rows.map((row) => ({ t: roundTime(row.timeMs!), text: stepText(row, ' · ') })),
-  };
-  const [steps, originalSteps] = [rows.filter((row) => 'node' in row).length, countSteps(original.log)];
-  const size = `shrunk from ${counted(originalSteps, 'step')}`;
+  const create = (records: TraceSink | null) =>
+    best === null
+      ? new RecordedRun(protocol, options, records)
+      : new Replay(best.setup, best.script, records);
+  // What follows the timeout of a forgotten request only confirms that no reply comes.
+  const timeoutMs = findForgotten(result, run.healedMs)?.completion?.timeMs ?? 0;
+  const shown = timeoutMs > run.healedMs ? create(null) : run;
+  if (shown !== run) withoutConsole(() => shown.advance(timeoutMs - EPSILON_MS));
+  const { rows, states, notes } = describeRun(shown, untilMs);
+  const diagnosis = createDiagnosis(result, rows, Math.min(untilMs, shown.schedule.nowMs));
+  const steps = rows.filter((row) => 'node' in row).length;
+  const size = `shrunk from ${counted(countSteps(original.log), 'step')}`;
   const remark = best === null ? 'not shrunk' : isExhausted ? `${size}; fewer may suffice` : size;
   const lines = [
     ...formatEvidence(rows, diagnosis, remark),
     '',
     ...formatSection('In the end:', states),
-    ...[listAnomalies(result).join('\n'), ...notes].filter(Boolean).flatMap((text) => ['', text]),
+    ...[listAnomalies(result).join('\n'), ...[...notes, ...dropped].map(fitSentence)]
+      .filter(Boolean)
+      .flatMap((text) => ['', text]),
   ];
   if (best === null) return { diagnosis, lines };
-  const create = (records: TraceSink | null) => new Replay(best.setup, best.script, records);
-  return {
-    diagnosis,
-    lines,
-    shrunk: { failure: result.failure!, steps, originalSteps, replays, rows, create },
-  };
+  return { diagnosis, lines, shrunk: { failure: result.failure!, steps, replays, rows, create } };
+}
+
+/** Lets the charts write the log lines of the steps that are shown. */
+export function repeatLogs(options: SimulationOptions, { shrunk, diagnosis }: ExplainedFailure): void {
+  // The time of a diagnosis is rounded to microseconds.
+  (shrunk?.create(null) ?? createRun(options)).advance(diagnosis.t + 0.001);
 }

@@ -66,6 +66,7 @@ export class RecordedRun extends ProtocolRun {
   readonly timers = new Map<string, Map<string, number>>();
   /** The state of the run's PRNG when the faults ended. */
   recoverySeed = 0;
+  healedMs = Number.POSITIVE_INFINITY;
   protected readonly generator: CallGenerator;
   protected readonly sentByBody = new WeakMap<object, Sent>();
   /** The messages that have arrived, and that their receivers have not handled yet. */
@@ -154,6 +155,7 @@ export class RecordedRun extends ProtocolRun {
 
   protected override *recover(): Phase {
     this.recoverySeed = this.prng.state;
+    this.healedMs = this.schedule.nowMs;
     this.#recoveryStart = this.log.length;
     this.record('', { type: 'heal' });
     yield* super.recover();

@@ -1,7 +1,7 @@
 import { SYNCHRONOUS_DELAY_MS } from '../faults/assumptions.ts';
 import type { RunResult } from '../simulator/run.ts';
 import { hasFinalReads } from '../workloads/workload.ts';
-import { findEvidentMs, kindOfFailure } from './failure.ts';
+import { findEvidentMs, findForgotten, kindOfFailure } from './failure.ts';
 import { Minimizer, type Search, sizeOf } from './minimize.ts';
 import type { LogEvent, RecordedRun } from './recorded-run.ts';
 import { Replay, type ReplaySetup } from './replay.ts';
@@ -28,7 +28,8 @@ export class Shrinker implements Search {
   best: Shrunk | null = null;
   replays = 0;
   readonly tickMs: number;
-  readonly #result: RunResult;
+  /** Each replay must fail like this one. */
+  #result: RunResult;
   readonly #onProgress: (shrinker: Shrinker) => void;
   #setup: ReplaySetup;
   #work = 0;
@@ -52,7 +53,33 @@ export class Shrinker implements Search {
   }
 
   run(): void {
-    if (this.#setup.original.isComplete && this.#reproduce()) new Minimizer(this).run();
+    if (!this.#setup.original.isComplete || !this.#reproduce()) return;
+    new Minimizer(this).run();
+    if (this.#setup.recovers && this.#adoptProbes()) new Minimizer(this).run();
+  }
+
+  /**
+   * The requests of a recovery cannot be removed. So if one of them gets no reply, the script takes over those up to it.
+   * @returns whether the run then fails because of the script's own request
+   */
+  #adoptProbes(): boolean {
+    const { run, result } = this.best!;
+    const missed = result.history.find(
+      ({ f, error, timeMs }) =>
+        timeMs > run.healedMs && error === 'no reply' && result.failure!.includes(`"${f}"`),
+    );
+    if (missed === undefined || this.isExhausted || findForgotten(result, run.healedMs)) return false;
+    const script = toScript(
+      run,
+      run.log.filter(({ timeMs }) => timeMs < missed.timeMs),
+    );
+    const replay = new Replay(this.#setup, script);
+    const replayed = replay.run();
+    if (findForgotten(replayed, replay.healedMs)?.f !== missed.f) return false;
+    this.#result = replayed;
+    this.script = toScript(replay, underFaults(replay.log));
+    this.best = { run: replay, result: replayed, setup: this.#setup, script };
+    return true;
   }
 
   attempt(script: Script, mayBeAsLong = false): boolean {

@@ -97,14 +97,12 @@ export function linesAbout(run: RunResult, wanted: Wanted): readonly string[] {
     ...(wanted.tail ? run.traceTail() : []),
     ...(wanted.result === 'always' ? [] : [describeOptions(options)]),
     describeResult(run),
-    // Those of a protocol follow its steps, because shrinking changes them.
-    ...(options.protocol === undefined ? listAnomalies(run, wanted.verbose) : []),
   ];
 }
 
 /** A diagnosis tells a contradiction in a few operations. Other anomalies, such as those of actors, list their own events. */
-export function listAnomalies({ verdict, failure }: RunResult, listsAll = false): string[] {
-  const anomalies = listsAll || verdict.contradictions.length === 0 ? verdict.anomalies : [];
+export function listAnomalies({ verdict, failure }: RunResult): string[] {
+  const anomalies = verdict.contradictions.length === 0 ? verdict.anomalies : [];
   return anomalies.map(({ text }) => text).filter((text) => text !== failure);
 }
 
@@ -119,9 +117,9 @@ export function failureLine({ seed }: SimulationOptions, { summary }: Pick<Diagn
 export function formatEvidence(
   rows: readonly Row[],
   { operations = [] }: Diagnosis,
-  remark?: string,
+  remark: string,
 ): string[] {
-  const title = `The steps that led there${remark === undefined ? '' : ` (${remark})`}:`;
+  const title = `The steps that led there (${remark}):`;
   return [
     rows.length === 0 ? [] : [title, ...formatSteps(rows)],
     formatSection('The operations that violate the rule:', operations),

@@ -1,4 +1,5 @@
 import { hasLog, isKeyValue } from '../../../machines/workloads.ts';
+import { withHeldConsole } from '../../host/virtual-globals.ts';
 import { SOLUTIONS } from '../../maelstrom/solutions.ts';
 import { stepWithStockXState } from '../../runtime/step.ts';
 import type { TraceSink } from '../../trace/format.ts';
@@ -10,7 +11,7 @@ import type { TransitionCoverage } from '../workloads/transition-coverage.ts';
 import type { Judgement } from '../workloads/verdict.ts';
 import { ConflictStoreRun } from './conflict-store-run.ts';
 import { LogRun } from './log-run.ts';
-import type { SimulationOptions } from './options.ts';
+import { replayCommand, type SimulationOptions } from './options.ts';
 import { ProtocolRun } from './protocol-run.ts';
 import { linesAbout, simulationSource, type Wanted } from './report.ts';
 import type { SimulatedRun } from './run.ts';
@@ -20,6 +21,8 @@ export type SimulationTask = {
   readonly options: SimulationOptions;
   readonly isStock: boolean;
   readonly wanted: Wanted;
+  /** Whether a failure will be shrunk. Its log lines are then dropped, because those of the shrunk run replace them. */
+  readonly shrinks?: boolean;
 };
 
 /** The outcome of a run, as JSON. */
@@ -34,6 +37,7 @@ export type RunOutcome = {
   readonly transitions?: TransitionCoverage | undefined;
   readonly assumptions?: string | undefined;
   readonly successes?: Successes | undefined;
+  readonly hasDroppedLogs: boolean;
   readonly traceHash: string;
   readonly virtualSeconds: number;
   /** Acknowledged writes of lww-kv, and how many of them were lost. */
@@ -82,7 +86,7 @@ export function createRun(
 
 /** Performs a run. @param lines receives the lines of `--verbose` if there is no callback for them */
 export function runTask(
-  { options, isStock, wanted }: SimulationTask,
+  { options, isStock, wanted, shrinks }: SimulationTask,
   { observe, records, logsMessages, create }: Watchers = {},
   lines: string[] = [],
 ): FinishedRun {
@@ -90,7 +94,10 @@ export function runTask(
   const listen = wanted.verbose ? (observe ?? ((line: string) => lines.push(line))) : undefined;
   const messageLog = logsMessages ? new MessageLog() : undefined;
   const sink = messageLog ? logging(messageLog, records) : (records ?? null);
-  const result = (create?.(sink) ?? createRun(options, listen, sink)).run();
+  const run = create?.(sink) ?? createRun(options, listen, sink);
+  const held: (() => void)[] = [];
+  const result = shrinks && options.protocol ? withHeldConsole(held, () => run.run()) : run.run();
+  if (result.failure === null) for (const release of held.splice(0)) release();
   const { failure, verdict, traceHash, stats } = result;
   const survival = survivalOf(verdict);
   return {
@@ -102,11 +109,12 @@ export function runTask(
       transitions: verdict.details.transitions as RunOutcome['transitions'],
       assumptions: verdict.details.assumptions as RunOutcome['assumptions'],
       successes: verdict.details.successes as RunOutcome['successes'],
+      hasDroppedLogs: held.length > 0,
       traceHash,
       virtualSeconds: stats.virtualSeconds,
       writes: survival === undefined ? null : { acknowledged: survival.acknowledged, lost: survival.lost },
     },
-    source: () => ({ ...simulationSource({ ...result, options }), messageLog }),
+    source: () => ({ ...simulationSource(result), command: replayCommand(options), messageLog }),
   };
 }
 

@@ -1,5 +1,5 @@
 import { max } from 'd3-array';
-import { terminalWidth } from '../../host/terminal-width.ts';
+import { isTerminal, terminalWidth } from '../../host/terminal-width.ts';
 import { formatSeconds } from '../../util/format.ts';
 import type { Step } from './record.ts';
 
@@ -52,6 +52,11 @@ export function formatSection(title: string, lines: readonly string[]): string[]
   return lines.length === 0 ? [] : [title, ...lines.flatMap((line) => wrap(INDENT, line, terminalWidth()))];
 }
 
+/** Breaks a long sentence between words in a terminal. For a script, it stays one line. */
+export function fitSentence(text: string): string {
+  return isTerminal() ? wrap('', text, terminalWidth()).join('\n') : text;
+}
+
 /** Replaces the steps that only repeat earlier ones, such as heartbeats, by a remark. */
 export function foldRepeats(rows: readonly Row[]): Row[] {
   const shown = new Set<string>();
@@ -83,7 +88,7 @@ export function hide(rows: readonly Row[], predicate: string): Remark {
   return { text: `${hiddenSteps} steps ${predicate}`, hiddenSteps, ...(timeMs !== undefined && { timeMs }) };
 }
 
-function listResults({ isIgnored, changes, sends }: Step): string[] {
+export function listResults({ isIgnored, changes, sends }: Step): string[] {
   return isIgnored ? ['IGNORED'] : [changes.join(' '), sends.join('; ')].filter(Boolean);
 }
 

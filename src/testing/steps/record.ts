@@ -23,19 +23,30 @@ export type Step = {
 
 /** The machines of one node, by the paths of their actors. */
 export type Snapshots = ReadonlyMap<string, AnyMachineSnapshot>;
+/** What the description of a step needs of them. Other actors than machines have no `machine`. */
+type States = ReadonlyMap<
+  string,
+  Pick<AnyMachineSnapshot, 'value' | 'context'> & { readonly machine: unknown }
+>;
 export type Message = { readonly src: string; readonly dest: string; readonly body: Body };
 
 /** What a chart has done with one event. */
 export type Effects = {
-  readonly before: Snapshots;
-  readonly after: Snapshots;
-  readonly taken: readonly AnyTransitionDefinition[];
-  readonly timers: ReadonlyMap<string, number | null>;
+  readonly before: States;
+  readonly after: States;
+  readonly taken: readonly unknown[];
   readonly sent: readonly Omit<Message, 'src'>[];
   /** The reply with which a client chart has completed its operation. */
   readonly completion: Body | null;
   /** Otherwise, no later step shows the fields of a message to a client. */
   readonly hasClientCharts: boolean;
+};
+
+/** The transitions of a step, the timers that it has set or cancelled, and its result. */
+export type Taken = {
+  readonly timers: ReadonlyMap<string, number | null>;
+  readonly taken: readonly AnyTransitionDefinition[];
+  readonly after: Snapshots;
 };
 
 /** The fields of a context that only repeat the node's input. */
@@ -101,10 +112,13 @@ export function describeNode(
   isDown: boolean,
   timers: Iterable<string> | null,
 ): string {
-  const running = limit(Array.from(timers ?? [], (name) => describeTimer(name, snapshots)));
-  const pending = running.length === 0 ? 'no timer runs' : `timers: ${running.join(', ')}`;
+  const pending = describeTimers(limit(Array.from(timers ?? [], (name) => describeTimer(name, snapshots))));
   const state = describeChanges(new Map(), snapshots).join(' ');
   return [node, isDown && '(down)', state, timers !== null && !isDown && pending].filter(Boolean).join('  ');
+}
+
+export function describeTimers(labels: readonly string[]): string {
+  return labels.length === 0 ? 'no timer runs' : `timers: ${labels.join(', ')}`;
 }
 
 /** The messages that are on their way at the end of a run. */
@@ -117,7 +131,7 @@ export function describeInFlight(messages: readonly Message[]): string {
  * Names the transitions of these steps that look as if they restarted an `after` timer, but do not. XState starts such a
  * timer only when it enters the state, and a transition to its own state enters nothing without `reenter`.
  */
-export function listMissingReenters(steps: Iterable<Pick<Effects, 'after' | 'taken' | 'timers'>>): string[] {
+export function listMissingReenters(steps: Iterable<Taken>): string[] {
   const notes = new Set<string>();
   for (const { after, taken, timers } of steps) {
     for (const { source, target, reenter, eventType } of taken) {
@@ -144,7 +158,7 @@ function nameOf({ path }: AnyStateNode): string {
   return path.join('.') || 'root';
 }
 
-function describeChanges(before: Snapshots, after: Snapshots): string[] {
+function describeChanges(before: States, after: States): string[] {
   const machines = [...after].flatMap(([path, { machine, value, context }]) => {
     if (machine === undefined || !(path === ROOT || path.startsWith(`${ROOT}/`))) return [];
     const earlier = before.get(path);

@@ -71,7 +71,8 @@ export function isEqual(a: unknown, b: unknown): boolean {
   return a === b || fullText(a) === fullText(b);
 }
 
-function fullText(original: unknown, outer: readonly unknown[] = []): string {
+/** A value as in JavaScript, however long it is. */
+export function fullText(original: unknown, outer: readonly unknown[] = []): string {
   const value = plainOf(original);
   if (!isObject(value)) return typeof value === 'string' ? JSON.stringify(value) : String(value);
   if (outer.includes(original)) return '…';

@@ -1,143 +1,80 @@
-import type { RaftContext } from '../../../machines/raft/context.ts';
-import { type Log, lastIndex, termAt } from '../../../machines/raft/log.ts';
-import type { ActorStep } from '../../runtime/chart-actor.ts';
-import type { FaultBand } from '../../testing/faults/fault.ts';
-import type { Contradiction } from '../../testing/histories/index.ts';
-import { isFromHistory, namesIn, summarizeFailure } from '../../testing/shrink/failure.ts';
+import { MAX_ROWS, NOT_ALL_STEPS } from '../../testing/shrink/describe.ts';
+import { createDiagnosis, findFailedMs, isFromHistory } from '../../testing/shrink/failure.ts';
+import type { ExplainedFailure, ShrinkOptions } from '../../testing/shrink/index.ts';
+import { OptionShrinker } from '../../testing/shrink/options.ts';
 import type { SimulationOptions } from '../../testing/simulator/options.ts';
-import type { Diagnosis } from '../../trace/format.ts';
-import { roundTime } from '../../trace/tracer.ts';
-import { inWords } from '../../util/usage.ts';
-import { historyText, virtualTimeText } from './labels.ts';
+import { formatEvidence, listAnomalies } from '../../testing/simulator/report.ts';
+import type { RunResult } from '../../testing/simulator/run.ts';
+import { createRun } from '../../testing/simulator/task.ts';
+import type { Row } from '../../testing/steps/print.ts';
+import { createStep } from '../../testing/steps/record.ts';
+import { describeChange } from '../../testing/steps/values.ts';
+import type { TraceSink } from '../../trace/format.ts';
+import { counted } from '../../util/format.ts';
 import { type PlayNote, PlaySession } from './session.ts';
 
-/** The most steps of each kind in a diagnosis. */
-const MOST = { evidence: 6, elections: 3, votes: 4, faults: 4 } as const;
-
 /**
- * Replays a failed run of our own nodes, and selects the few steps that led to its failure: what happened to the entry or
- * the operations in dispute, the elections since then, and the faults. The selection is a heuristic.
- * @param failure that of the run. It names the nodes and the entry
+ * Shrinks a failed run of our own stores or of durable actors, and lists all its steps but the routine ones.
+ * @param failure that of the run
  */
-export function diagnose(options: SimulationOptions, failure: string): Diagnosis {
-  const index = Number(/(?:entry #|\bindex = )(\d+)/.exec(failure)?.[1]) || null;
-  const session = new PlaySession(options, 0);
-  const entryNotes = index === null ? [] : followEntry(session, index);
-  session.advance(Number.POSITIVE_INFINITY);
-
-  const result = { ...session.run.run(), failure };
-  const contradiction = isFromHistory(result) ? result.verdict.contradictions[0] : undefined;
-  const summary = { ...summarizeFailure(result, session.run.cluster.names), index };
-  const { nodes } = summary;
-  // Such an anomaly has no time, and lists its own events.
-  if (isFromHistory(result) && contradiction === undefined)
-    return { ...summary, t: roundTime(session.nowMs), steps: [] };
-
-  const evidence = contradiction === undefined ? entryNotes : notesOn(contradiction);
-  const t = (contradiction && evidence.at(-1)?.atMs) ?? session.nowMs;
-  const notes = session.notes.filter(({ atMs }) => atMs <= t);
-  const elections = selectElections(notes, nodes, evidence[0]?.atMs);
-  const votes = contradiction ? [] : selectVotes(notes, elections.at(-1)?.term);
-  const last = notes.findLast(({ node }) => node !== undefined && nodes.includes(node));
-  const transitions = notes.filter(
-    (note) => note === last || elections.includes(note) || votes.includes(note),
-  );
-  const involved = [...nodes, ...votes.flatMap(({ node }) => node ?? [])];
-  const sinceMs = (evidence[0] ?? transitions[0])?.atMs ?? 0;
-  const steps = [
-    ...transitions,
-    ...evidence.slice(-MOST.evidence),
-    ...selectFaults(notes, result.faults, involved, sinceMs),
-  ]
-    .sort((a, b) => a.atMs - b.atMs)
-    .map(({ atMs, text }) => ({ t: roundTime(atMs), text }));
-  return { ...summary, t: roundTime(t), steps };
+export function diagnose(
+  original: SimulationOptions,
+  failure: string,
+  { shrinks = true, onProgress }: ShrinkOptions = {},
+): ExplainedFailure {
+  const onReplay = (replays: number) => onProgress?.(() => `shrinking: ${counted(replays, 'replay')}`);
+  const shrinker = shrinks ? new OptionShrinker(original, onReplay) : null;
+  shrinker?.run();
+  const options = shrinker?.best ?? original;
+  const { run, notes } = new PlaySession(options, Number.POSITIVE_INFINITY);
+  const result = run.run();
+  // A machine that is not deterministic may pass this time.
+  result.failure ??= failure;
+  const untilMs = findFailedMs(run, result);
+  const rows = toRows(notes.filter((note) => note.atMs <= untilMs && !isRoutine(note, result)));
+  if (rows.length > MAX_ROWS.underFaults) rows.splice(0, rows.length - MAX_ROWS.underFaults, NOT_ALL_STEPS);
+  const index = Number(/(?:entry #|\bindex = )(\d+)/.exec(result.failure)?.[1]) || null;
+  const diagnosis = { ...createDiagnosis(result, rows, untilMs), index };
+  const size = describeSize(shrinker?.original ?? result);
+  const remark = size === describeSize(result) ? 'not shrunk' : `shrunk from ${size}`;
+  const lines = [
+    ...formatEvidence(rows, diagnosis, remark),
+    ...listAnomalies(result).flatMap((text) => ['', text]),
+  ];
+  if (shrinker === null) return { diagnosis, lines };
+  const create = (records: TraceSink | null) => createRun(options, undefined, records);
+  const { replays } = shrinker;
+  return {
+    diagnosis,
+    lines,
+    shrunk: { failure: result.failure, steps: rows.length, replays, rows, options, create },
+  };
 }
 
-/** Selects the latest election that each of these nodes has won, and all elections since this time. */
-function selectElections(
-  notes: readonly PlayNote[],
-  nodes: readonly string[],
-  sinceMs = Number.POSITIVE_INFINITY,
-): PlayNote[] {
-  const wins = notes.filter(
-    ({ rule }) => rule?.state === 'raft.candidate.vote' && rule.guard === 'hasMajority',
-  );
-  const own = nodes.map((name) => wins.findLast(({ node }) => node === name));
-  return wins.filter((win) => own.includes(win) || win.atMs >= sinceMs).slice(-MOST.elections);
+function describeSize({ faults, stats: { ok, fail, info } }: RunResult): string {
+  return `${counted(faults.length, 'fault')} and ${counted(ok + fail + info, 'operation')}`;
 }
 
-function selectVotes(notes: readonly PlayNote[], term: number | undefined): PlayNote[] {
-  return notes.filter((note) => note.rule?.guard === 'mayVoteFor' && note.term === term).slice(-MOST.votes);
+function isRoutine({ kind, rule, event }: PlayNote, result: RunResult): boolean {
+  // Anomalies other than contradictions, such as those of actors, list their own events.
+  if (isFromHistory(result) && result.verdict.contradictions.length === 0)
+    return kind !== 'fault' || result.faults.length === 0;
+  if (event?.type === 'invoke') return true;
+  // Pre-votes and refused requests change no data, so they matter only if the cluster hangs.
+  const isOfSafety = isFromHistory(result) || result.failure!.startsWith('an invariant');
+  return isOfSafety && (event?.type === 'fail' || /^(prevote\.|election\.timeout)/.test(rule?.event ?? ''));
 }
 
-/** The beginning of a fault, with its end in the text. `endMs` is infinite for a fault that never ends. */
-type FaultNote = PlayNote & { readonly endMs: number };
-
-function describeFaults(notes: readonly PlayNote[], bands: readonly FaultBand[]): FaultNote[] {
-  return notes.flatMap((note) => {
-    const band = note.band === undefined ? undefined : bands[note.band];
-    if (band === undefined) return [];
-    const { fault, fromMs, toMs } = band;
-    // A crash without a duration is one for good.
-    if (toMs === null || (fault === 'kill' && toMs === fromMs))
-      return { ...note, endMs: Number.POSITIVE_INFINITY };
-    const text = toMs === fromMs ? note.text : note.text.replace(/\.$/, `, until ${virtualTimeText(toMs)}.`);
-    return { ...note, text, endMs: toMs };
+/** A step shows the fields that have changed since the last row of its node. */
+function toRows(notes: readonly PlayNote[]): Row[] {
+  const latest = new Map<string, PlayNote['fields']>();
+  return notes.flatMap(({ atMs: timeMs, rule, text, node, fields = {} }): Row[] => {
+    if (node === undefined) return [{ timeMs, text }];
+    const changes = Object.entries(fields).flatMap(([name, value]) =>
+      describeChange(name, latest.get(node)?.[name] ?? 0, value),
+    );
+    latest.set(node, fields);
+    if (rule?.event === 'requests.proposed' && rule.guard !== '' && changes.length === 0) return [];
+    return [{ ...createStep(node, text.slice(node.length + 1, -1)), timeMs, changes }];
   });
-}
-
-/**
- * Selects the faults of these nodes that lasted beyond this time, and all faults that never ended.
- * @param nodes the most important one first
- */
-function selectFaults(
-  notes: readonly PlayNote[],
-  bands: readonly FaultBand[],
-  nodes: readonly string[],
-  sinceMs: number,
-): PlayNote[] {
-  const faults = describeFaults(notes, bands).filter(({ atMs, endMs }) => endMs >= sinceMs && endMs > atMs);
-  const byImportance = nodes.flatMap((name) =>
-    faults.filter(({ text }) => namesIn(text).includes(name)).reverse(),
-  );
-  const permanent = faults.filter(({ endMs }) => !Number.isFinite(endMs));
-  return [...new Set([...[...new Set(byImportance)].slice(0, MOST.faults), ...permanent])];
-}
-
-/** Notes when leaders append and commit an entry at this index, and when followers replace it. The list grows with the run. */
-function followEntry({ run }: PlaySession, index: number): PlayNote[] {
-  const notes: PlayNote[] = [];
-  const termIn = (log: Log) =>
-    index >= log.base.index && index <= lastIndex(log) ? termAt(log, index) : null;
-  const describe = (step: ActorStep): string | null => {
-    const { context: before } = step.before as { readonly context: RaftContext };
-    const { context } = step.snapshot as { readonly context: RaftContext };
-    const [old, term] = [termIn(before.log), termIn(context.log)];
-    if (term === null) return null;
-    const entry = `entry #${index} of term ${term}`;
-    if (old !== null && old !== term) return `replaces its entry of term ${old} with ${entry}.`;
-    if (context.leader !== context.settings.id) return null;
-    if (old === null) return `appends ${entry} to its log.`;
-    if (before.commitIndex >= index || context.commitIndex < index) return null;
-    const holders = run.cluster.hosts
-      .filter(({ diskChecker }) => termIn(diskChecker.durable.log) === term)
-      .map(({ name }) => name);
-    return `commits ${entry}, as the leader of term ${context.term}. It is on disk at ${inWords(holders, 'and') || 'no node'}.`;
-  };
-  const { onWatch } = run;
-  run.onWatch = (host, step) => {
-    onWatch?.(host, step);
-    const text = step.actor === 'raft' && step.before !== null ? describe(step) : null;
-    if (text !== null) notes.push({ atMs: run.schedule.nowMs, kind: 'step', text: `${host.name} ${text}` });
-  };
-  return notes;
-}
-
-/** The outcomes of the operations that contradict each other, oldest first. */
-function notesOn({ operations }: Contradiction): PlayNote[] {
-  return operations
-    .map(({ invocation, completion }) => completion ?? invocation)
-    .map((event): PlayNote => ({ atMs: event.timeMs, kind: 'client', text: historyText(event, '') }))
-    .sort((a, b) => a.atMs - b.atMs);
 }

@@ -1,5 +1,4 @@
 import type { SimulationOptions } from '../../testing/simulator/options.ts';
-import { type Explanation, explainFailure } from './explain.ts';
 import type { PlaygroundLink } from './link.ts';
 import { PlaySession } from './session.ts';
 import { type Clip, clipsOf, type Story } from './stories/story.ts';
@@ -30,7 +29,7 @@ export type Reading = {
   isSolved: boolean;
 };
 
-/** The state of the page: a session, the passing of its time, a story and an explanation. It uses no DOM. */
+/** The state of the page: a session, the passing of its time, and a story. It uses no DOM. */
 export class Game {
   /** The run at the moment that is shown. */
   session: PlaySession;
@@ -40,21 +39,17 @@ export class Game {
   /** Virtual seconds in a real second; null for the automatic speed. */
   speed: number | null = null;
   reading: Reading | null = null;
-  explanation: Explanation | null = null;
   /** Increases with every change, so that the page knows when to draw. */
   version = 0;
   /** The time that the session has to reach as fast as it can; null if it is there. */
   soughtMs: number | null;
   #pausesMs = NEVER;
-  #explaining: Generator<Explanation, Explanation> | null = null;
-  #wantsExplanation: boolean;
 
-  constructor({ options, atMs, explains }: Omit<PlaygroundLink, 'story'>) {
+  constructor({ options, atMs }: Omit<PlaygroundLink, 'story'>) {
     this.session = new PlaySession(options);
     this.furthest = this.session;
     this.soughtMs = atMs;
     this.isPlaying = atMs === null;
-    this.#wantsExplanation = explains;
     this.#catchUp(EVENTS_AT_OPENING);
   }
 
@@ -69,14 +64,6 @@ export class Game {
     if (this.soughtMs !== null) this.#catchUp(EVENTS_PER_FRAME);
     else if (this.isPlaying) this.#pass(elapsedMs);
     this.#lookAhead();
-    if (this.#wantsExplanation && this.furthest.result?.failure) this.explain();
-    if (this.#explaining !== null) {
-      const { value, done } = this.#explaining.next();
-      this.explanation = value;
-      if (done) this.#explaining = null;
-      if (done && value.jump !== null) this.seek(value.jump.notes.at(-1)?.atMs ?? value.jump.to.atMs);
-      this.version += 1;
-    }
     const { reading } = this;
     if (reading?.isSolved === false && this.#question?.isSolved(this.session)) {
       reading.isSolved = true;
@@ -158,13 +145,6 @@ export class Game {
     this.isPlaying = this.#question === null && this.speed !== 0;
   }
 
-  /** Begins to explain the failure of the run. */
-  explain(): void {
-    this.#wantsExplanation = false;
-    this.#explaining = explainFailure(this.session.options);
-    this.pause();
-  }
-
   get #question(): Story['question'] | null {
     const { reading } = this;
     return reading !== null && reading.index === reading.story.scenes.length ? reading.story.question : null;
@@ -174,8 +154,6 @@ export class Game {
     this.session = session;
     this.furthest = session;
     this.soughtMs = null;
-    this.explanation = null;
-    this.#explaining = null;
     this.#pausesMs = NEVER;
     this.version += 1;
   }

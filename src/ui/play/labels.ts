@@ -3,7 +3,7 @@ import { EXTRA_REQUEST } from '../../testing/workloads/recorder.ts';
 import { valueText } from '../../util/html/messages.ts';
 import { inWords } from '../../util/usage.ts';
 
-/** Describes operations, faults and failures for readers who do not know the protocol. */
+/** Describes operations and faults for readers who do not know the protocol. */
 
 /** A virtual time: `1.234 s`. */
 export function virtualTimeText(ms: number): string {
@@ -46,9 +46,4 @@ export function historyText(event: HistoryEvent, details: string): string {
     ? `The fault ${f.slice(0, -4)} ends.`
     : `Fault ${f}${details && `: ${details}`}.`;
   return FAULTS[f]?.(inWords(value as string[], 'and'), details) ?? usual;
-}
-
-/** The property that a failure names, without the data of this run. */
-export function propertyOf(failure: string): string {
-  return failure.replace('an invariant does not hold: ', '').replace(/\. .*/s, '');
 }

@@ -7,15 +7,13 @@ const PLAYGROUND =
   'seed=18&workload=lin-kv&nodes=5&time-limit=300&rate=0&key-count=1&value-bytes=0&min-delay-ms=20&max-delay-ms=32' +
   '&client-delay-ms=30&sync-ms=8&checkpoint-entries=10000&nemesis=none';
 
-const PAGE_OPTIONS = ['t', 'run', 'explain', 'story'];
+const PAGE_OPTIONS = ['t', 'run', 'story'];
 
 /** What a link asks for. */
 export type PlaygroundLink = {
   readonly options: SimulationOptions;
   /** The virtual time at which the page opens, paused; Infinity for the end of the run; null if it plays. */
   readonly atMs: number | null;
-  /** Whether the page explains the failure at once. */
-  readonly explains: boolean;
   readonly story: string | null;
 };
 
@@ -32,12 +30,10 @@ export function readLink(text: string): PlaygroundLink {
     throw new UsageError(`there is no option "${unknown}"`, `a link takes ${inWords(allowed)}`);
   // Only stores of keys take the plain writes of a move.
   const load = (given.workload ?? 'lin-kv').endsWith('-kv') ? 'moves=700:writer:500' : 'rate=4';
-  const explains = given.explain === '1';
   const atMs = given.t === undefined ? null : numberOption('t', given.t, { min: 0, max: 1e9 });
   return {
     options: given.seed === undefined ? playground(`${load}&${text}`) : optionsOf(given),
-    atMs: given.run === '1' || explains ? Number.POSITIVE_INFINITY : atMs,
-    explains,
+    atMs: given.run === '1' ? Number.POSITIVE_INFINITY : atMs,
     story: given.story ?? null,
   };
 }

@@ -1,6 +1,8 @@
 import type { RaftContext } from '../../../machines/raft/context.ts';
 import type { RaftEffect } from '../../../machines/raft/events.ts';
+import { lastIndex } from '../../../machines/raft/log.ts';
 import type { ActorStep } from '../../runtime/chart-actor.ts';
+import type { HistoryEvent } from '../../testing/histories/history.ts';
 import type { SimulatedHost } from '../../testing/simulator/host.ts';
 import { readMoves } from '../../testing/simulator/moves.ts';
 import type { Transit } from '../../testing/simulator/network.ts';
@@ -16,12 +18,13 @@ export type PlayNote = {
   readonly atMs: number;
   readonly text: string;
   readonly kind: 'step' | 'fault' | 'client';
+  /** Only for a client. */
+  readonly event?: HistoryEvent;
   /** Only for a transition. */
   readonly node?: string;
   readonly rule?: Rule;
-  readonly term?: number;
-  /** Only for the beginning of a fault: its position among the bands of the run. */
-  readonly band?: number;
+  /** The main numbers of its node afterwards. */
+  readonly fields?: { readonly [name: string]: number };
 };
 
 /** What was seen of the raft chart of a node since the node started. */
@@ -142,7 +145,7 @@ export class PlaySession {
     if (step.before === null)
       this.seen.set(node, { timers: new Map(), change: step, latest: null, commitIndex: 0 });
     const seen = this.seen.get(node)!;
-    const { term, commitIndex } = (step.snapshot as { readonly context: RaftContext }).context;
+    const { term, log, commitIndex } = (step.snapshot as { readonly context: RaftContext }).context;
     seen.commitIndex = commitIndex;
     for (const effect of step.effects as readonly RaftEffect[]) {
       if (effect.type === 'timer.set')
@@ -151,9 +154,10 @@ export class PlaySession {
     }
     // Half of all steps are ends of turns, and most of those do nothing.
     if (step.event.type === 'turn.ended' && step.effects.length === 0) return;
+    const fields = { term, lastIndex: lastIndex(log), commitIndex };
     for (const { rule, text, isRoutine } of reasonsOf(node, step)) {
       if (isRoutine && rule.event === 'turn.ended') continue;
-      seen.latest = () => ({ atMs, text: text(), kind: 'step', node, rule, term });
+      seen.latest = () => ({ atMs, text: text(), kind: 'step', node, rule, fields });
       if (isRoutine) continue;
       this.notes.push(seen.latest());
       if (stateOf(step.before) !== stateOf(step.snapshot)) seen.change = { ...step, note: seen.latest() };
@@ -168,8 +172,8 @@ export class PlaySession {
       const band = cluster.faults.bands[this.#notedFaults];
       const begins = isFault && band?.fault === event.f;
       const text = historyText(event, begins ? band.text : '');
-      const note: PlayNote = { atMs: event.timeMs, text, kind: isFault ? 'fault' : 'client' };
-      this.notes.push(begins ? { ...note, band: this.#notedFaults } : note);
+      const atMs = event.timeMs;
+      this.notes.push(isFault ? { atMs, text, kind: 'fault' } : { atMs, text, kind: 'client', event });
       if (begins) this.#notedFaults += 1;
       if (isFault) this.#noteLeader();
     }

@@ -15,7 +15,7 @@ import { chartsCommand } from '../../../src/cli/charts.ts';
 import { simCommand } from '../../../src/cli/sim.ts';
 import { testCommand } from '../../../src/cli/test.ts';
 import { runCommand } from '../../support/command.ts';
-import { MORE } from '../../support/more.ts';
+import { MORE, SOAK } from '../../support/more.ts';
 
 const folder = mkdtempSync(join(tmpdir(), 'actorum-roles-'));
 mkdirSync(join(folder, 'node_modules'));
@@ -165,7 +165,7 @@ const SIMULATED: { readonly [subject: string]: readonly Case[] } = {
 
 describe.each(Object.entries(SIMULATED))('sim with %s', (_, cases) => {
   it.each(cases)('%s, %s', (call, options, ...expected) =>
-    expectRun(simCommand, [call, `--jobs 1 ${options}`, ...expected]),
+    expectRun(simCommand, [call, `--jobs 1 ${SOAK ? '--shrink' : '--no-shrink'} ${options}`, ...expected]),
   );
 });
 

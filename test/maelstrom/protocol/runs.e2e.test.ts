@@ -5,7 +5,7 @@ import { afterAll, describe, expect, it } from 'vitest';
 import { simCommand } from '../../../src/cli/sim.ts';
 import { testCommand } from '../../../src/cli/test.ts';
 import { runCommand } from '../../support/command.ts';
-import { MORE, soakOnly } from '../../support/more.ts';
+import { MORE, SOAK, soakOnly } from '../../support/more.ts';
 
 const folder = mkdtempSync(join(tmpdir(), 'actorum-runs-'));
 mkdirSync(join(folder, 'node_modules'));
@@ -26,7 +26,8 @@ function run(command: typeof simCommand | typeof testCommand, call: string, opti
   return runCommand(command, `--protocol ${file} --seed 1 ${options}`.trim().split(' '), folder);
 }
 
-const sim = (call: string, options: string) => run(simCommand, call, `--jobs 1 ${options}`);
+const sim = (call: string, options: string) =>
+  run(simCommand, call, `--jobs 1 ${SOAK ? '--shrink' : '--no-shrink'} ${options}`);
 
 type Case = readonly [call: string, options: string, status: number, output: string];
 
@@ -107,7 +108,7 @@ it.each(['uuid', 'random'])('sim replays %s ids, which no node or restart repeat
 });
 
 it('sim does not attribute a failure to duplicate messages if it occurs without them', async () => {
-  const result = await sim("numbers('complete')", '--nemesis loss:0.5,duplicate:0.5');
+  const result = await run(simCommand, "numbers('complete')", '--nemesis loss:0.5,duplicate:0.5');
   expect(result).toMatchObject({ status: 1, stdout: expect.not.stringContaining('(duplicate') });
 });
 

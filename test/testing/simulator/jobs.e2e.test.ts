@@ -105,7 +105,7 @@ describe('actorum sim --jobs', () => {
     expect(code).toBe(1);
     expect(printed).toMatch(
       new RegExp(
-        `^report: ${page}\\n[^]*^replay: .*\\ninspect: .*\\nwatch: file:.*#.*seed=29.*\\n\\nFAILED: .*\\n$`,
+        `^report: ${page}\\n[^]*^replay: .*\\ninspect: .*\\nsmallest: .*\\nwatch: file:.*#.*seed=29.*\\n\\nFAILED: .*\\n$`,
         'm',
       ),
     );

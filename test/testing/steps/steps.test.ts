@@ -1,10 +1,10 @@
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, onTestFinished } from 'vitest';
 import { assign, createMachine, enqueueActions } from 'xstate';
 import { eventually, protocol, reply, send } from '../../../src/maelstrom/protocol/index.ts';
 import { modelOf } from '../../../src/runtime/introspection/model.ts';
 import { ProtocolCheck } from '../../../src/testing/model-check/protocol/check.ts';
 import { formatResult } from '../../../src/testing/model-check/protocol/report.ts';
-import { foldRepeats, formatSteps } from '../../../src/testing/steps/print.ts';
+import { fitSentence, foldRepeats, formatSteps } from '../../../src/testing/steps/print.ts';
 import { createStep } from '../../../src/testing/steps/record.ts';
 import { describeChange } from '../../../src/testing/steps/values.ts';
 import { caption } from '../../../src/ui/charts/formats/mermaid.ts';
@@ -62,6 +62,16 @@ describe('a counterexample', () => {
     );
   });
 
+  it('names the line on which enqueueActions drops send(), but not one whose action sometimes runs', () => {
+    const actions = enqueueActions(({ enqueue }) => {
+      send('n2', { type: 'ask' });
+      enqueue(['go_ok', 'error'].map((type) => reply({ type } as never))[0]!);
+    });
+    expect(printHang({ on: { go: { actions } } }).match(/.* never ran/g)).toEqual([
+      expect.stringMatching(/^send\(\) at steps.test.ts:\d+/),
+    ]);
+  });
+
   it('lets a plain function wake a child that enqueues send()', () => {
     const wake = { actions: enqueueActions(({ enqueue }) => enqueue(send('n2', { type: 'ask' }))) };
     const actions = ({ self }: { self: object }) =>
@@ -101,4 +111,14 @@ it('the numbers of steps count the folded ones', () => {
 it('a diagram shows reenter', () => {
   const machine = createMachine(waiting({ on: { a: 'waiting', b: { target: 'waiting', reenter: true } } }));
   expect(modelOf({ machine }).states[0]!.transitions.map(caption)).toEqual(['a', 'b (reenter)']);
+});
+
+it.each([
+  [true, 'FAILED: n1 never replied to\n    the request'],
+  [false, 'FAILED: n1 never replied to the request'],
+])('a verdict is wrapped only in a terminal (%s)', (isTerminal, expected) => {
+  const { isTTY, columns } = process.stdout;
+  onTestFinished(() => void Object.assign(process.stdout, { isTTY, columns }));
+  Object.assign(process.stdout, { isTTY: isTerminal, columns: 30 });
+  expect(fitSentence('FAILED: n1 never replied to the request')).toBe(expected);
 });

@@ -221,14 +221,14 @@ describe.skipIf(executable === null)('the page, in a browser', () => {
     await says('dialog', /machines\/raft\/raft\.\w+\.ts:\d+/);
   });
 
-  it.runIf(SOAK)('shows a planted bug from its URL, and explains it', async () => {
+  it.runIf(SOAK)('shows a planted bug from its URL, and goes to its failure', async () => {
     await open('#t=0');
     for (const { link, bug, property } of PLANTED) {
       await follow(`${link}&bug=${bug}`);
       await says('.verdict', property);
     }
-    await button('When did it become inevitable?').click();
-    await says('.verdict', /failures jump.*n3 votes for n1.*Play the smallest run/);
+    await button(/^Go to the failure/).click();
+    await says('body', /n3 votes for n1/);
   });
 
   it.runIf(SOAK)('has no overflow at 360, 768 and 1440 px, light and dark', async () => {

@@ -4,20 +4,20 @@ export const PLANTED = [
     bug: 'blind-vote',
     link: 'seed=129',
     property: 'Leader Completeness',
-    step: /n[24] (votes|would vote) for n5, although its own log is newer/,
+    step: /n[24][ ·]+votes for n5, although its own log is newer/,
   },
   {
     bug: 'stale-read',
     link: 'seed=110&workload=lin-kv&time-limit=1.5&key-count=1&concurrency=10&nemesis=partition:leader@1,pause@1',
     property: 'NOT LINEARIZABLE',
     // n3 is cut off, and n1 has committed later writes.
-    step: /^1360 n3 serves a read/,
+    step: /1\.360 s +n3 +serves a read/,
   },
   {
     bug: 'forgotten-vote',
     link: 'seed=456&workload=lin-kv&nodes=3&time-limit=1&rate=1&nemesis=kill@2,loss:0.2,reorder:0.5',
     property: 'Election Safety',
     // n3 has voted for n2 before its restart.
-    step: /^862 n3 votes for n1/,
+    step: /0\.862 s +n3 +votes for n1/,
   },
 ] as const;

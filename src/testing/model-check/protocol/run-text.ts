@@ -1,9 +1,17 @@
 import { sum } from 'd3-array';
 import type { ClientCall } from '../../../maelstrom/protocol/definition.ts';
+import { listDroppedActions } from '../../../maelstrom/protocol/dropped-action.ts';
 import { isClient } from '../../../maelstrom/protocol/node-actor.ts';
 import { durationText } from '../../../runtime/introspection/labels.ts';
 import { counted } from '../../../util/format.ts';
-import { FAULTS_END, foldRepeats, formatSection, formatSteps, type Row } from '../../steps/print.ts';
+import {
+  FAULTS_END,
+  fitSentence,
+  foldRepeats,
+  formatSection,
+  formatSteps,
+  type Row,
+} from '../../steps/print.ts';
 import {
   createStep,
   describeInFlight,
@@ -21,6 +29,7 @@ import {
   type Counterexample,
   type Happening,
   listHappenings,
+  recordTrace,
   tallyMessages,
   toStep,
 } from './counterexample.ts';
@@ -68,6 +77,7 @@ export function formatRun(
   const notes = [
     explanation ?? '',
     ...listMissingReenters(reactions.map((one) => ({ ...one, after: one.after.snapshots }))),
+    ...listDroppedActions(() => recordTrace(model, found, null, () => true)).map(fitSentence),
     lacksRetry && undelivered.some((one) => model.mayLose(one)) ? LOSS_HINT : '',
   ];
   return [

@@ -56,7 +56,7 @@ export function Guide(props: Props) {
           <button type="button" onClick={() => (game.takesMoves ? game.finish() : game.prolong())}>
             {game.takesMoves ? 'Did I break it?' : 'Play on'}
           </button>
-          <a href="#seed=129&bug=blind-vote&explain=1">See a bug explained</a>
+          <a href="#seed=129&bug=blind-vote&run=1">See a bug</a>
         </div>
       ) : null}
     </section>
