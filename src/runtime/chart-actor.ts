@@ -116,6 +116,8 @@ export type ActorStep = {
   readonly event: { readonly type: string };
   /** In a user's protocol: whether no transition was enabled for the event. */
   readonly isIgnored?: boolean;
+  /** In a user's protocol: the running timers of the whole node, by their names. Later steps change this map. */
+  readonly timers?: ReadonlyMap<string, unknown>;
   /** The snapshot of the last step that observers saw; null for the first one. */
   readonly before: unknown;
   readonly snapshot: unknown;

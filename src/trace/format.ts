@@ -84,6 +84,8 @@ export type StepRecord = {
   readonly effects?: readonly { readonly type: string; readonly [field: string]: Json }[];
   /** In a user's protocol: no transition was enabled for the event. */
   readonly ignored?: true;
+  /** In a user's protocol: the first 8 running timers of the node, each as its actor and its id; `…` for the others. */
+  readonly timers?: readonly string[];
   /** The actor has reached a final state, and no longer exists. */
   readonly ended?: true;
 };

@@ -62,6 +62,7 @@ const CHECKS = new Map<unknown, { readonly [field: string]: (value: unknown) => 
       state: (value) => isText(value) || isFields(value),
       context: isOptional,
       changed: isOptional,
+      timers: (value = []) => isTexts(value),
       edits: (value = []) => Array.isArray(value) && value.every((edit) => isTexts(edit?.path)),
     },
   ],

@@ -22,6 +22,7 @@ type Snapshot = { readonly value: StateValue; readonly context: Fields; readonly
  * each one's whole context once more.
  */
 const MAX_KNOWN = 10_000;
+const MAX_TIMERS = 8;
 
 /**
  * Writes the records of a trace. No other code writes them. Code that runs a cluster has a tracer, or null when the
@@ -62,6 +63,7 @@ export class Tracer {
         ? {}
         : { effects: effects.map((effect) => boundedFields(effect)) as StepRecord['effects'] & object }),
       ...(step.isIgnored && status === 'active' && { ignored: true }),
+      ...(step.timers && { timers: listTimers(step.timers.keys()) }),
       ...(status === 'active' ? {} : { ended: true }),
     });
     if (this.#known.size >= MAX_KNOWN) this.#known.clear();
@@ -138,6 +140,15 @@ export class Tracer {
 /** Rounds milliseconds to microseconds. Virtual times are sums of fractions, whose further digits mean nothing. */
 export function roundTime(ms: number): number {
   return Math.round(ms * 1000) / 1000;
+}
+
+function listTimers(names: Iterable<string>): string[] {
+  const listed: string[] = [];
+  for (const name of names) {
+    if (listed.length === MAX_TIMERS) return [...listed, '…'];
+    listed.push(name);
+  }
+  return listed;
 }
 
 function boundedBody(body: Typed): StepRecord['event'] {

@@ -22,6 +22,8 @@ export type NodeView = {
   readonly isOpaque?: true;
   /** The context of its raft chart just before its latest crash. */
   readonly crashedRaft?: TracedActor['context'] | undefined;
+  /** Its running timers, in a user's protocol. */
+  readonly timers?: readonly string[];
   /** Ordered by their latest record, the oldest first. */
   readonly actors: Map<string, TracedActor>;
 };
@@ -84,7 +86,8 @@ export function apply(world: TraceWorld, record: TraceRecord): void {
 
 function applyStep(world: TraceWorld, record: StepRecord): void {
   const { actors } = nodeIn(world, record.node);
-  const { actor, ended } = record;
+  const { actor, ended, timers } = record;
+  if (timers) change(world, record.node, { timers });
   const known = actors.get(actor);
   actors.delete(actor);
   // Forget an actor that has ended, unless it is the root of a protocol: properties can check its final state.

@@ -13,7 +13,9 @@ import { ProtocolCheck } from '../../src/testing/model-check/protocol/check.ts';
 import { recordTrace } from '../../src/testing/model-check/protocol/counterexample.ts';
 import { CHECK_STEP_MS, type StepRecord, type TraceRecord } from '../../src/trace/format.ts';
 import { Tracer } from '../../src/trace/tracer.ts';
-import { apply, emptyWorld } from '../../src/trace/world.ts';
+import { timerText } from '../../src/ui/inspect/page/labels.ts';
+import { Recording } from '../../src/ui/inspect/page/recording.ts';
+import { describeRecord } from '../../src/ui/inspect/page/records.ts';
 
 /** Starts a node, and sends it messages of these types. */
 function trace(node: AnyStateMachine, ...types: string[]) {
@@ -28,13 +30,44 @@ function trace(node: AnyStateMachine, ...types: string[]) {
     ...types.map((type) => actor.step({ type: 'message', src: 'c1', body: { type } })),
   ];
   for (const transition of steps.flatMap(({ transitions }) => transitions)) tracer.step('n1', transition);
-  const world = emptyWorld(['n1']);
-  for (const record of records) apply(world, record);
+  const recording = new Recording();
+  for (const record of records) recording.append(record);
+  const { world } = recording;
   return {
+    shown: describeRecord(records.at(-1)!, recording).slice(0, 3).join('  '),
+    timers: world.nodes.get('n1')?.timers?.map(timerText),
     last: records.at(-1) as StepRecord,
     actors: Object.fromEntries(world.nodes.get('n1')?.actors ?? []),
   };
 }
+
+describe('the viewer', () => {
+  const node = createMachine({
+    context: { votes: ['n1'], log: range(500) },
+    initial: 'idle',
+    states: {
+      idle: { on: { ask: 'asking' } },
+      asking: { entry: send('n1', { type: 'poll' }), after: { 100: 'idle' } },
+    },
+    on: {
+      vote: { target: '.idle', actions: assign({ votes: ['n1', 'n2'] }) },
+      add: { actions: assign({ log: range(501) }) },
+    },
+  });
+
+  it.each([
+    ['ask', 'asking · sends poll to n1'],
+    ['vote', 'votes=["n1", "n2"] · sends nothing'],
+    ['add', 'log[500]=500 · sends nothing'],
+    ['other', 'IGNORED'],
+  ])('describes the step of "%s" in the words of the terminal', (type, results) => {
+    expect(trace(node, type).shown).toBe(`n1  ${type} from c1  ${results}`);
+  });
+
+  it('knows the running timers of a node', () => {
+    expect([trace(node, 'ask').timers, trace(node, 'ask', 'vote').timers]).toEqual([['after 100 ms'], []]);
+  });
+});
 
 describe('the trace of a protocol', () => {
   const list: unknown[] = range(500).map((term) => ({ term, votes: range(20) }));

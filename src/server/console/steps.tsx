@@ -1,6 +1,7 @@
 import { useLayoutEffect, useRef } from 'preact/hooks';
 import type { Json } from '../../../machines/json.ts';
-import { eventTypeText, valueText } from '../../ui/inspect/page/labels.ts';
+import { fullText } from '../../testing/steps/values.ts';
+import { eventTypeText } from '../../ui/inspect/page/labels.ts';
 import { shortened } from '../../util/format.ts';
 import { actorPathOf, RICH, request, useAction } from './api.ts';
 import { localTimeText } from './clock.ts';
@@ -129,7 +130,7 @@ function sourceText({ cause, from, event, earlierEvents }: SentStep): string {
 }
 
 function Changes({ step: { event, changes, status, output } }: { readonly step: ShownStep }) {
-  const text = (value: Json) => shortened(valueText(value), 400);
+  const text = (value: Json) => shortened(fullText(value), 400);
   const { type: _, ...fields } = event;
   return (
     <dl class="changes">

@@ -317,7 +317,12 @@ describe.skipIf(executable === null)('the page, in a browser', () => {
 
   it('opens a failed run at its failure, with the chart, the conflicting entries and the steps, on a phone', async () => {
     const { bug, link, property, step } = PLANTED[0];
-    const options = [...link.split('&').map((pair) => `--${pair}`), '--bug', bug];
+    const options = [
+      ...link.split('&').map((pair) => `--${pair}`),
+      '--bug',
+      bug,
+      ...(SOAK ? [] : ['--no-shrink']),
+    ];
     await runCommand(
       withServer(simCommand),
       [...options, '--trace', 'failed.jsonl', '--report', 'report.html'],
@@ -393,13 +398,14 @@ describe.skipIf(executable === null)('the page, in a browser', () => {
     await page.goto(await show('check', 'test/ui/inspect/counter.mjs', '--nodes', '1', '--inspect'));
     await expectTexts('.failure h2').toEqual(['Does not hold: the ids are unique']);
     await expectTexts('[data-field="issued"] dd').toEqual([
-      expect.stringMatching(/70 more, 71, .* 101, 101 ]$/),
+      expect.stringMatching(/70 more, 71, .* 101, 101]$/),
     ]);
     await expectTexts('.contexts dd mark').toEqual(['101']);
+    await expectTexts('.timers').toEqual(['no timer runs']);
     await expectTexts('[data-actor] b').toEqual(['n1', 'n1/idler']);
     expect((await page.locator('.contexts dd mark').boundingBox())?.y).toBeLessThan(800);
 
-    await page.getByRole('button', { name: 'to c1: generate_ok { id: 101 }' }).click();
+    await page.getByRole('button', { name: 'replies generate_ok to c1 {id: 101}' }).click();
     await expectTexts('.chosen .title').toEqual([expect.stringMatching(/^n1\/c1.*ended at step \d+$/)]);
     await expectTexts('.drawing .taken').toEqual([expect.stringContaining('done')]);
     await expectTexts('.drawing [data-state$=".writing"]').toEqual([

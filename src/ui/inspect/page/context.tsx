@@ -1,8 +1,9 @@
 import type { Json } from '../../../../machines/json.ts';
+import { fullText } from '../../../testing/steps/values.ts';
 import type { TraceRecord } from '../../../trace/format.ts';
 import type { TracedActor } from '../../../trace/world.ts';
 import { truncated } from '../../../util/format.ts';
-import { eventTypeText, valueText } from './labels.ts';
+import { eventTypeText } from './labels.ts';
 
 type ContextProps = { readonly actor: TracedActor | undefined; readonly changed: readonly string[] };
 
@@ -31,8 +32,8 @@ const MAX_CHARACTERS = 20_000;
 
 /** A list of objects has one on each line. */
 function linesOf(value: Json): string {
-  if (!Array.isArray(value) || value.length < 2 || typeof value[0] !== 'object') return valueText(value);
-  return `[ ${value.map(valueText).join(',\n  ')} ]`;
+  if (!Array.isArray(value) || value.length < 2 || typeof value[0] !== 'object') return fullText(value);
+  return `[${value.map((item) => fullText(item)).join(',\n ')}]`;
 }
 
 export function Fields({ fields, changed }: FieldsProps) {

@@ -1,9 +1,7 @@
-import { groups } from 'd3-array';
 import { useLayoutEffect } from 'preact/hooks';
-import { isProtocolActor, type StepRecord } from '../../../trace/format.ts';
 import { reveal } from './chart.tsx';
 import { useSize } from './frames.tsx';
-import { fieldsText, stateText, tint, valueText } from './labels.ts';
+import { tint } from './labels.ts';
 import { describeRecord, findRecords, MAX_SEARCHED } from './records.ts';
 import type { Filter, Props } from './view.ts';
 
@@ -43,7 +41,7 @@ export function Events({ recording, player, view, setView }: Props) {
       <ol class="scroller" ref={list}>
         {found.map((at) => {
           const record = recording.recordAt(at)!;
-          const [who, what, more, appearance] = describeRecord(record, recording.picture);
+          const [who, what, more, appearance] = describeRecord(record, recording);
           const go = () => {
             player.show(at);
             if (recording.picture.runsUserProtocol) setView({ node: null, actor: null });
@@ -59,7 +57,6 @@ export function Events({ recording, player, view, setView }: Props) {
                 <time>{recording.formatTime(record.t)}</time>
                 <div>
                   <b>{who}</b> <span>{what}</span> <i>{more}</i>
-                  {record.kind === 'step' && isProtocolActor(record.actor) ? <Results step={record} /> : null}
                 </div>
               </button>
             </li>
@@ -73,33 +70,5 @@ export function Events({ recording, player, view, setView }: Props) {
         ) : null}
       </ol>
     </section>
-  );
-}
-
-/** The state after a step of a protocol, its changes to the context, and its messages. */
-function Results({ step }: { readonly step: StepRecord }) {
-  const { chart, state, ended, ignored, edits = [], effects = [] } = step;
-  const messages = groups(effects, ({ body }) => `${Object(body).type} ${fieldsText(Object(body))}`);
-  return (
-    <>
-      {' '}
-      <small class="badge">{ignored ? 'ignored' : stateText(chart, state) || null}</small>{' '}
-      {ended ? <small class="badge">ended</small> : null}
-      <p>
-        {edits.map(({ path, from, to }) => (
-          <code key={path.join()}>
-            {path.join('.')}: {from === undefined ? null : <i>{valueText(from)} → </i>}
-            <mark>{to === undefined ? 'removed' : valueText(to)}</mark>
-          </code>
-        ))}
-      </p>
-      {messages.map(([text, copies]) => (
-        <p key={text} class="sent">
-          <code>
-            to <b>{copies.map(({ dest }) => dest).join(', ')}</b>: {text}
-          </code>
-        </p>
-      ))}
-    </>
   );
 }

@@ -1,5 +1,5 @@
-import type { Json } from '../../../../machines/json.ts';
 import { durationText } from '../../../runtime/introspection/labels.ts';
+import { describeBody } from '../../../testing/steps/values.ts';
 import type { StateValue } from '../../../trace/format.ts';
 import { activeIds } from '../../../trace/world.ts';
 
@@ -25,18 +25,15 @@ export function tint(name: string): { readonly [property: string]: string } {
   return { '--c': `var(--${name}, var(--other))` };
 }
 
-/** JSON without quotes around names, and with spaces for line breaks. */
-export function valueText(value: Json): string {
-  if (value === null || typeof value !== 'object') return JSON.stringify(value);
-  if (Array.isArray(value)) return value.length === 0 ? '[]' : `[ ${value.map(valueText).join(', ')} ]`;
-  const fields = Object.entries(value).map(([name, inner]) => `${name}: ${valueText(inner)}`);
-  return fields.length === 0 ? '{}' : `{ ${fields.join(', ')} }`;
+/** The label of a running timer. @param name the path of its actor, and its id */
+export function timerText(name: string): string {
+  const [, child, id] = /^node(?:\/(.*?))?:? (.*)/.exec(name) ?? [];
+  if (id === undefined) return name;
+  const label = id.startsWith('xstate.after.') ? eventTypeText(id) : `after the delay "${id}"`;
+  return child === undefined ? label : `${label} in ${child}`;
 }
 
-/** The fields of a message or an event, without those that only address it. */
+/** The fields of a message, without those that only address it. */
 export function fieldsText(body: object = {}): string {
-  const fields = Object.entries(body).filter(
-    ([name]) => !['type', 'src', 'msg_id', 'in_reply_to', 'actorId'].includes(name),
-  );
-  return fields.length === 0 ? '' : valueText(Object.fromEntries(fields));
+  return describeBody({ ...body, type: '' });
 }

@@ -1,10 +1,12 @@
 import { useLayoutEffect, useRef } from 'preact/hooks';
 import type { Json } from '../../../../machines/json.ts';
+import { describeTimers } from '../../../testing/steps/record.ts';
+import { fullText } from '../../../testing/steps/values.ts';
 import { countOmitted, pathsBelow } from '../../../trace/bound.ts';
 import { type Edit, isProtocolActor } from '../../../trace/format.ts';
 import type { TracedActor } from '../../../trace/world.ts';
 import { reveal } from './chart.tsx';
-import { eventTypeText, stateText, tint, valueText } from './labels.ts';
+import { eventTypeText, stateText, timerText, tint } from './labels.ts';
 import { statusesOf } from './node-status.ts';
 import type { chosenActor, Props } from './view.ts';
 
@@ -13,7 +15,7 @@ const MAX_OPEN_CHILDREN = 4;
 /** A longer collection of objects has one on each line. */
 const MAX_LINE = 70;
 
-/** A card for each node of a protocol, with the states and contexts of its root and its children. */
+/** A card for each node of a protocol, with the states and contexts of its root and its children, and its timers. */
 export function NodeContexts({
   recording,
   setView,
@@ -67,6 +69,9 @@ export function NodeContexts({
             </div>
           );
         })}
+        {view?.up && view.timers ? (
+          <p class="quiet timers">{describeTimers(view.timers.map(timerText))}</p>
+        ) : null}
       </section>
     );
   });
@@ -97,7 +102,7 @@ function ActorContext({ actor: { context, edits = [] } }: { readonly actor: Trac
 }
 
 function Value({ value, written }: { readonly value: Json; readonly written: readonly Edit['path'][] }) {
-  const text = valueText(value);
+  const text = fullText(value);
   if (written.some(({ length }) => length === 0)) return <mark>{text}</mark>;
   if (countOmitted(value) > 0) return <i>{value}</i>;
   if (typeof value !== 'object' || value === null || Object.keys(value).length === 0) return <>{text}</>;
@@ -118,13 +123,5 @@ function Value({ value, written }: { readonly value: Json; readonly written: rea
     );
   });
   if (hasRows) return <>{items}</>;
-  return isList ? (
-    <>[ {items} ]</>
-  ) : (
-    <>
-      {'{ '}
-      {items}
-      {' }'}
-    </>
-  );
+  return <>{isList ? ['[', items, ']'] : ['{', items, '}']}</>;
 }

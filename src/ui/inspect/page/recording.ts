@@ -1,6 +1,6 @@
 import { bisector } from 'd3-array';
-import { CHECK_STEP_MS, type TraceHeader, type TraceRecord } from '../../../trace/format.ts';
-import { apply, copyOf, emptyWorld, type TraceWorld } from '../../../trace/world.ts';
+import { CHECK_STEP_MS, isProtocolActor, type TraceHeader, type TraceRecord } from '../../../trace/format.ts';
+import { apply, copyOf, emptyWorld, type TracedActor, type TraceWorld } from '../../../trace/world.ts';
 import { formatSeconds } from '../../../util/format.ts';
 import { Picture } from './picture.ts';
 
@@ -32,6 +32,8 @@ export class Recording {
   problems: string[] = [];
   records: TraceRecord[] = [];
   picture = new Picture([]);
+  /** The actor of each step of a protocol, before that step. */
+  readonly actorsBefore = new WeakMap<TraceRecord, TracedActor | undefined>();
   readonly #maxRecords: number;
   #world: TraceWorld = emptyWorld([]);
   #keyframes: TraceWorld[] = [];
@@ -88,6 +90,8 @@ export class Recording {
   append(record: TraceRecord): void {
     if (this.records.length % KEYFRAME_EVERY === 0) this.#keyframes.push(copyOf(this.#world));
     this.records.push(record);
+    if (record.kind === 'step' && isProtocolActor(record.actor))
+      this.actorsBefore.set(record, this.#world.nodes.get(record.node)?.actors.get(record.actor));
     apply(this.#world, record);
     this.picture.add(record, this.#world);
     if (this.records.length > this.#maxRecords) this.#evict();

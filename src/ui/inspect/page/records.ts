@@ -1,5 +1,8 @@
-import { isProtocolActor, SERVICE_NAMES, type TraceRecord } from '../../../trace/format.ts';
-import { activeIds } from '../../../trace/world.ts';
+import { listResults } from '../../../testing/steps/print.ts';
+import { createStep, type Message, type Step } from '../../../testing/steps/record.ts';
+import { describeBody } from '../../../testing/steps/values.ts';
+import { isProtocolActor, SERVICE_NAMES, type StepRecord, type TraceRecord } from '../../../trace/format.ts';
+import { activeIds, type TracedActor } from '../../../trace/world.ts';
 import { eventTypeText, fieldsText, stateText } from './labels.ts';
 import { isHeartbeat, type Picture } from './picture.ts';
 import type { Recording } from './recording.ts';
@@ -13,15 +16,13 @@ export const MAX_SEARCHED = 50_000;
 /** A record for people: who, what, more about it, and the name of its colour. */
 export type Described = readonly [who: string, what: string, more: string, appearance: string];
 
-export function describeRecord(record: TraceRecord, picture: Picture): Described {
+export function describeRecord(record: TraceRecord, { picture, actorsBefore }: Recording): Described {
   switch (record.kind) {
     case 'step': {
       const { node, actor, chart, state, event, effects = [] } = record;
       if (isProtocolActor(actor)) {
-        // XState makes an id such as "0.paxos.reading" for an invoked actor that has none.
-        const source = event.src ?? event.actorId;
-        const sender = source === undefined || /^\d+\./.test(String(source)) ? '' : ` from ${source}`;
-        return [actor.replace('node', node), eventTypeText(event.type) + sender, fieldsText(event), 'ink'];
+        const step = toStep(record, actorsBefore.get(record));
+        return [step.node, step.event, listResults(step).join(' · '), 'ink'];
       }
       const after = [stateText(chart, state), ...effects.map(({ type }) => type)].filter(
         (text) => text !== '',
@@ -58,6 +59,39 @@ export function describeRecord(record: TraceRecord, picture: Picture): Described
   }
 }
 
+/** A step of a protocol, in the words of the terminal. */
+function toStep(record: StepRecord, known: TracedActor | undefined): Step {
+  const { node, actor, chart: machine, state, context, changed, edits = [], effects = [] } = record;
+  const { type, src, actorId, ...fields } = record.event;
+  // XState makes an id such as "0.paxos.reading" for an invoked actor that has none.
+  const source = src ?? actorId;
+  const sender = source === undefined || /^\d+\./.test(String(source)) ? '' : `from ${source}`;
+  const before: Record<string, unknown> = { ...known?.context };
+  const after: Record<string, unknown> = { ...(context ?? changed) };
+  // A trace has only parts of a large field, but its edits are exact.
+  for (const {
+    path: [field = '', ...keys],
+    from,
+    to,
+  } of edits) {
+    if (!JSON.stringify([known?.context[field], changed?.[field]]).includes('…')) continue;
+    const name = field + keys.map((key) => (/^\d+$/.test(key) ? `[${key}]` : `.${key}`)).join('');
+    delete after[field];
+    [before[name], after[name]] = [from, to];
+  }
+  const event =
+    type === 'xstate.init' ? 'starts' : describeBody({ ...fields, type: eventTypeText(type) }, sender);
+  const step = createStep(actor.replace('node', node), event, {
+    before: new Map(known && [['node', { machine, value: known.state, context: before }]]),
+    after: new Map([['node', { machine, value: state, context: after }]]),
+    taken: record.ignored ? [] : [type],
+    sent: effects.map(({ dest, body }): Omit<Message, 'src'> => ({ dest: String(dest), body: Object(body) })),
+    completion: null,
+    hasClientCharts: false,
+  });
+  return record.ended ? { ...step, changes: [...step.changes, '(ended)'] } : step;
+}
+
 /** The nearest records that match the filter, in their order: those up to a moment, and those after it. */
 export function findRecords(recording: Recording, moment: number, filter: Filter) {
   const words = wordsOf(filter);
@@ -66,7 +100,7 @@ export function findRecords(recording: Recording, moment: number, filter: Filter
     for (let at = first; Math.abs(at - first) < MAX_SEARCHED && found.length < MAX_FOUND; at += direction) {
       const record = recording.recordAt(at);
       if (record === undefined) break;
-      if (passes(record, recording.picture, filter, words)) found.push(at);
+      if (passes(record, recording, filter, words)) found.push(at);
     }
     return found;
   }
@@ -82,7 +116,7 @@ export function nextRecord(recording: Recording, moment: number, direction: -1 |
   let at = moment + direction;
   for (; at > recording.before && at <= recording.end; at += direction) {
     const record = recording.recordAt(at);
-    if (record !== undefined && passes(record, recording.picture, filter, words)) return at;
+    if (record !== undefined && passes(record, recording, filter, words)) return at;
   }
   return at;
 }
@@ -91,7 +125,13 @@ function wordsOf({ text }: Filter): readonly string[] {
   return text.toLowerCase().match(/\S+/g) ?? [];
 }
 
-function passes(record: TraceRecord, picture: Picture, filter: Filter, words: readonly string[]): boolean {
+function passes(
+  record: TraceRecord,
+  recording: Recording,
+  filter: Filter,
+  words: readonly string[],
+): boolean {
+  const { picture } = recording;
   const { kind } = record;
   if (kind === 'step') {
     const isMinor = picture.runsUserProtocol ? !isProtocolActor(record.actor) : isRoutine(record);
@@ -103,7 +143,7 @@ function passes(record: TraceRecord, picture: Picture, filter: Filter, words: re
     if (!filter.messages || record.from === undefined) return false;
     // The steps of a protocol show their own messages, but a service has no steps.
     const isMinor = picture.runsUserProtocol
-      ? !SERVICE_NAMES.includes(record.from)
+      ? !SERVICE_NAMES.some((name) => name === record.from || name === record.to)
       : isHeartbeat(record.body);
     if (!filter.all && isMinor) return false;
   } else if (kind === 'lost') {
@@ -112,13 +152,7 @@ function passes(record: TraceRecord, picture: Picture, filter: Filter, words: re
     return false;
   }
   if (words.length === 0) return true;
-  const results =
-    kind === 'step' && picture.runsUserProtocol
-      ? [record.state, record.effects, record.edits?.map(({ path, to }) => [path.join('.'), to])]
-      : [];
-  const text = [kind, ...describeRecord(record, picture).slice(0, 3), JSON.stringify(results)]
-    .join(' ')
-    .toLowerCase();
+  const text = [kind, ...describeRecord(record, recording).slice(0, 3)].join(' ').toLowerCase();
   return words.every((word) => text.includes(word));
 }
 
