@@ -10,40 +10,30 @@
  */
 export type { Contradiction } from './contradictions.ts';
 export { contradictionsIn, lossesIn, wrongEndsIn } from './contradictions.ts';
-export type { CounterRange, CounterResult } from './counter.ts';
 export { checkCounter } from './counter.ts';
 export type { Violation } from './explanation.ts';
-export type { EventType, HistoryEvent, Json } from './history.ts';
+export type { HistoryEvent, Json } from './history.ts';
 export { HistoryError, hasDefiniteResult, KEY_DOES_NOT_EXIST, PRECONDITION_FAILED } from './history.ts';
-export type { IndexViolation, IndicesResult } from './indices.ts';
+export type { IndicesResult } from './indices.ts';
 export { checkIndices } from './indices.ts';
-export type { KafkaEntry, KafkaResult, Offsets, Polled } from './kafka.ts';
+export type { Offsets, Polled } from './kafka.ts';
 export { checkKafka } from './kafka.ts';
-export type { KeyResult, LinearizabilityOptions, LinearizabilityResult } from './linearizability.ts';
+export type { LinearizabilityOptions, LinearizabilityResult } from './linearizability.ts';
 export { checkLinearizability, linearizableEvents } from './linearizability.ts';
-export type { Circumstances, LossReason, Period } from './lost-writes.ts';
+export type { Circumstances } from './lost-writes.ts';
 export type { RecordedOperation } from './operations.ts';
 export { operations } from './operations.ts';
-export type { ReadEvent } from './parse.ts';
 export { parseHistory, readHistory } from './parse.ts';
-export type { CheckResult, Problem } from './problems.ts';
+export type { CheckResult } from './problems.ts';
 export type { Verdict } from './search.ts';
-export type {
-  Guarantee,
-  GuaranteeResult,
-  SessionsOptions,
-  SessionsResult,
-  SessionViolation,
-} from './sessions.ts';
+export type { Guarantee, SessionsOptions, SessionsResult } from './sessions.ts';
 export { checkSessions, GUARANTEES } from './sessions.ts';
-export type { SetResult } from './set.ts';
 export { checkSet } from './set.ts';
-export type { SurvivalOptions, SurvivalResult, SurvivalViolation } from './survival.ts';
+export type { SurvivalResult } from './survival.ts';
 export { checkLostWrites } from './survival.ts';
 export type { TransactionsOptions, TransactionsResult } from './transactions/check.ts';
 export { checkTransactions } from './transactions/check.ts';
 export type { ConsistencyModel } from './transactions/models.ts';
 export { CONSISTENCY_MODELS } from './transactions/models.ts';
 export type { MicroOperation } from './transactions/transaction.ts';
-export type { UniqueIdsResult } from './unique-ids.ts';
 export { checkUniqueIds } from './unique-ids.ts';

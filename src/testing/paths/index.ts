@@ -5,17 +5,8 @@
  * @module
  */
 
-export type { ChartStep } from '../../runtime/step.ts';
-export { Coverage, type Report } from './coverage.ts';
-export {
-  type ChartRun,
-  type Driver,
-  driverOf,
-  type Model,
-  type ObservedStep,
-  type PartialModel,
-  type Reference,
-} from './model.ts';
-export { MUTANT_KINDS, type Mutant, type MutantKind, mutantsOf, objectionTo } from './mutants.ts';
+export { Coverage } from './coverage.ts';
+export { driverOf, type Model, type ObservedStep, type PartialModel, type Reference } from './model.ts';
+export { MUTANT_KINDS, type MutantKind, mutantsOf, objectionTo } from './mutants.ts';
 export { type FoundPath, type Path, type Paths, pathsOf, takePath, takeWalk } from './paths.ts';
 export { coverageFaults, coverageTable, type Reasons, type Row, uncovered } from './report.ts';

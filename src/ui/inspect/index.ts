@@ -55,5 +55,4 @@ export function pageWith(feed: Feed): string {
   return readPage(text.includes('\n{"kind":"chart"')).replace(/(id="trace">)/, (open) => `${open}\n${run}`);
 }
 
-export { Feed } from '../../trace/feed.ts';
 export { findNodes } from './cluster.ts';
