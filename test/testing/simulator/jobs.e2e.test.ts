@@ -84,7 +84,7 @@ describe('actorum sim --jobs', () => {
   it.each([...soakOnly([['--verbose', '--tail']]), [['--json']]])(
     'reports the lowest failing seed, and no later one: %j',
     async (args) => {
-      const all = [...FAILING, '--test-count', SOAK ? '6' : '4', ...args];
+      const all = [...FAILING, '--test-count', SOAK ? '6' : '4', '--no-shrink', ...args];
       const alone = await run([...all, '--jobs', '1']);
       expect(alone.code).toBe(1);
       expect(alone.printed).toContain(args.includes('--json') ? '"valid":false' : 'replay: npx actorum sim');
