@@ -99,17 +99,23 @@ export function notExercised({
   faults,
   faultParameters,
   load,
-  options: { nemesis },
+  options: { nemesis, workload },
   recorder,
 }: Pick<ProcessRun, 'faults' | 'faultParameters' | 'load'> & {
-  readonly options: Pick<ProcessRun['options'], 'nemesis'>;
+  readonly options: Pick<ProcessRun['options'], 'nemesis'> & {
+    readonly workload?: Pick<ProcessRun['options']['workload'], 'script'>;
+  };
   readonly recorder: Pick<ProcessRun['recorder'], 'events'>;
 }): string[] {
   if (load === null) return [];
   const calls = recorder.events.filter(({ type, timeMs }) => type === 'invoke' && timeMs < load.toMs);
-  const lastMs = calls.at(-1)?.timeMs ?? 0;
+  // A protocol without a workload acts by itself, after its few requests.
+  const isScripted = workload?.script !== undefined;
+  const lastMs = isScripted ? Number.POSITIVE_INFINITY : (calls.at(-1)?.timeMs ?? 0);
   const hadLoad = ({ fromMs, toMs }: FaultBand) =>
-    toMs === fromMs || calls.some(({ timeMs }) => timeMs >= fromMs && timeMs <= (toMs ?? lastMs));
+    isScripted ||
+    toMs === fromMs ||
+    calls.some(({ timeMs }) => timeMs >= fromMs && timeMs <= (toMs ?? lastMs));
   const missed = nemesis.flatMap(({ fault, parameter }) => {
     const hasVariants = nemesis.some((other) => other.fault === fault && other.parameter !== parameter);
     const name = hasVariants && parameter !== null ? `${fault}:${parameter}` : fault;

@@ -49,3 +49,9 @@ test.each([
     'no kill:leader began under load',
   ]);
 });
+
+test('a protocol without a workload needs no operation to exercise a fault', () => {
+  const options = { nemesis: readNemesis('kill,pause'), workload: { script: [] } };
+  const run = { load: { fromMs: 0, toMs: 1000 }, recorder: { events: [] }, options, faultParameters: [null] };
+  expect(notExercised({ ...run, faults: [band('kill', 50, 150)] })).toEqual(['no pause began under load']);
+});
