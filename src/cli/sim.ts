@@ -1,3 +1,4 @@
+import { readFileSync } from 'node:fs';
 import { availableParallelism } from 'node:os';
 import { pathToFileURL } from 'node:url';
 import { yieldToEventLoop } from '../host/clock.ts';
@@ -37,7 +38,7 @@ import { bindToNodes, planRequests } from '../testing/workloads/user-protocol.ts
 import { type Conclusion, conclude, formatConclusion, listGaps } from '../testing/workloads/verdict.ts';
 import type { TraceSink } from '../trace/format.ts';
 import { diagnose } from '../ui/play/diagnose.ts';
-import { UsageError } from '../util/usage.ts';
+import { inWords, UsageError } from '../util/usage.ts';
 import { flagOf } from './command.ts';
 import { type Observers, openObservers } from './observers.ts';
 import { type LoadServerTools, NO_SERVER } from './server-tools.ts';
@@ -275,12 +276,21 @@ function followUp(
   const details = [
     ...lines,
     '',
+    ...describeEnvironment(options),
     ...formatCommands(options, listFlags(given)),
     ...(shrunk?.options ? [`smallest: ${replayCommand(shrunk.options, '--no-shrink')}`] : []),
     ...(link === null ? [] : [`watch: ${page}#${link}`]),
   ];
   printDetail(given, `${details.join('\n')}\n`);
   print(fitSentence(failureLine(options, diagnosis)));
+}
+
+/** A replay may pass without the variables that the module reads. Their values may be secret, so only the names appear. */
+function describeEnvironment({ protocol, actors }: SimulationOptions): string[] {
+  const file = actors ?? protocol?.file;
+  const source = file === undefined ? '' : readFileSync(file, 'utf8');
+  const names = [...new Set(source.match(/(?<=process\.env\.)\w+/g))].filter((name) => name in process.env);
+  return names.length === 0 ? [] : [`For these commands, set ${inWords(names, 'and')} as in this run.`];
 }
 
 function listFlags({ isStock, shrinks }: SimArguments): string[] {

@@ -2,7 +2,7 @@ import { spawnSync } from 'node:child_process';
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
-import { afterAll, describe, expect, it } from 'vitest';
+import { afterAll, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { WORKLOADS } from '../../../machines/workloads.ts';
 import { chartsCommand } from '../../../src/cli/charts.ts';
 import { checkCommand } from '../../../src/cli/check.ts';
@@ -405,6 +405,14 @@ it('check passes the example synod, and finds its bug', async () => {
   expect(await check(`${save('synod-bug.ts', source, { BUG: '1' })} ${options}`)).toMatchObject(
     ending(1, 'does not hold: all decisions agree'),
   );
+});
+
+it('a failure names the variables that its replay needs', async () => {
+  vi.stubEnv('BUG', '1');
+  onTestFinished(() => void vi.unstubAllEnvs());
+  const file = 'by-variable.ts';
+  writeFileSync(join(folder, file), readFileSync('examples/protocols/maekawa.ts'));
+  expect(await sim(`${file} --seed 1 --test-count 50 --no-shrink`)).toMatchObject(ending(1, 'set BUG as in'));
 });
 
 it('only check takes --losses', async () => {
