@@ -116,7 +116,13 @@ export class Shrinker implements Search {
     if (attempt(evident) || (evident.length < log.length && attempt(log))) return true;
     this.#setup = { ...this.#setup, recovers: true };
     const script = toScript(original, underFaults(original.log), true);
-    return this.attempt(script.filter(({ type }) => type === 'start')) || this.attempt(script);
+    if (this.attempt(script.filter(({ type }) => type === 'start')) || this.attempt(script)) return true;
+    // The delays of a replay never end, so a client's next request would excuse the missing reply.
+    const forgotten = findForgotten(this.#result, original.healedMs)?.invocation;
+    if (forgotten === undefined) return false;
+    const isLater = ({ actor, events }: Entry) =>
+      actor === forgotten.client && events[0]!.timeMs > forgotten.timeMs;
+    return this.attempt(script.filter((entry) => !isLater(entry)));
   }
 }
 

@@ -18,6 +18,7 @@ import {
   type Waiting,
 } from '../workloads/progress.ts';
 import type { Recorder } from '../workloads/recorder.ts';
+import { listSuperseded } from '../workloads/unanswered.ts';
 import { excuseStopped, isLiveness } from '../workloads/user-protocol.ts';
 import { held, type Judgement, unjudged } from '../workloads/verdict.ts';
 import { type Call, type Headline, hasFinalReads, type Probe, type Settings } from '../workloads/workload.ts';
@@ -258,9 +259,10 @@ export class Recovery {
     const hasOnlyDelays =
       monitor?.protocol.network.lossy === false &&
       run.faults.bands.every(({ fault }) => DELAYS.includes(fault));
+    const superseded = hasOnlyDelays ? listSuperseded(recorder.events, run.faults.bands) : [];
     const isAfterFaults = (index: number) => {
       if (run.countMessages() === 0) return index > lastLoss;
-      if (hasOnlyDelays && monitor?.hasNoTimers) return true;
+      if (hasOnlyDelays && monitor?.hasNoTimers) return !superseded.includes(index);
       // A cluster may still change its leader after the last fault, and so lose a reply.
       return run.faults.bands.length === 0 || (run.nodes.length === 1 && index > lastFault);
     };

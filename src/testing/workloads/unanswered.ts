@@ -1,5 +1,8 @@
+import { group, pairs } from 'd3-array';
+import type { FaultBand } from '../faults/fault.ts';
 import { type HistoryEvent, hasDefiniteResult } from '../histories/history.ts';
 import { canonicalJson } from '../histories/json.ts';
+import { operations } from '../histories/operations.ts';
 import type { RequestedOperation } from './workload.ts';
 
 /** The end of a history, in which neither a fault nor a timeout that changes the leader can have cost a reply. */
@@ -26,6 +29,25 @@ export function listUnanswered(period: QuietPeriod | null): HistoryEvent[] {
     }
   }
   return [...unanswered];
+}
+
+/**
+ * The indexes of the invocations that a fault may have delayed until their clients sent the next request. A node may
+ * keep only the latest request of each client, as a session table does.
+ */
+export function listSuperseded(history: readonly HistoryEvent[], faults: readonly FaultBand[]): number[] {
+  const mayDelay = (request: HistoryEvent, next: HistoryEvent) =>
+    faults.some(({ fault, fromMs, toMs }) => {
+      if (fault === 'clock-skew' || fromMs > next.timeMs) return false;
+      // Late messages outlast their fault.
+      return fault === 'late' || toMs === null || toMs >= request.timeMs;
+    });
+  return [...group(operations(history, false), ({ invocation }) => invocation.client).values()]
+    .flatMap((own) => pairs(own))
+    .filter(
+      ([one, next]) => one.completion?.error === 'no reply' && mayDelay(one.invocation, next.invocation),
+    )
+    .map(([{ invocation }]) => invocation.index);
 }
 
 /** Whether the same node is responsible for both operations. Without a key, any argument may select a shard. */

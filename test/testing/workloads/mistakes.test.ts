@@ -3,7 +3,11 @@ import { type AnyEventObject, createMachine, enqueueActions, raise } from 'xstat
 import { always, protocol, reply } from '../../../src/maelstrom/protocol/index.ts';
 import { readNemesis } from '../../../src/testing/faults/grammar.ts';
 import { check } from '../../../src/testing/model-check/check.ts';
+import { shrinkFailure } from '../../../src/testing/shrink/index.ts';
+import { ProtocolRun } from '../../../src/testing/simulator/protocol-run.ts';
+import { optionsFor, summarizeProtocol } from '../../../src/testing/simulator/read-options.ts';
 import { RECOVERY_RULE } from '../../../src/testing/workloads/progress.ts';
+import { SOAK } from '../../support/more.ts';
 import { findFailure } from './campaign.ts';
 
 type Respond = (body: AnyEventObject, request?: AnyEventObject) => void;
@@ -168,6 +172,36 @@ describe('several servers whose requests have no key and never repeat', () => {
     const forwarding = protocol({ node, workload, properties, network: { lossy: false } } as never);
     const failure = findFailure(forwarding, 3, { ...CALM, seconds: 5, nemesis: readNemesis('partition@1') });
     expect(failure).toEqual(forgets ? expect.stringContaining('never replied') : null);
+  });
+
+  describe('that reply only to the latest request of each client', () => {
+    const sessions = (forgottenId?: number) => {
+      const serve: Serve<Record<string, number>> = (latest, event, respond) => {
+        const { type, src, msg_id, request } = event;
+        if (type === 'print') {
+          latest[src] = Math.max(latest[src] ?? 0, msg_id);
+          respond({ type: 'forward', request: event }, { type: '', src: 'n1' });
+        } else if (type === 'forward') respond({ type: 'done', request });
+        else if (latest[request.src] === request.msg_id && request.msg_id !== forgottenId)
+          respond({ type: 'print_ok' }, request);
+      };
+      const { workload, properties } = printer(() => true);
+      const node = chartOf({}, ['print', 'forward', 'done'], serve);
+      return protocol({ node, workload, properties, network: { lossy: false } } as never);
+    };
+
+    it.each(['late:0.1', 'partition@1'])('pass under %s', (faults) => {
+      expect(findFailure(sessions(), 3, { ...CALM, seconds: 5, nemesis: readNemesis(faults) })).toBeNull();
+    });
+
+    it.runIf(SOAK)('fail with a shrunk run if they forget a reply between two faults', () => {
+      const forgetful = sessions(30);
+      const fixed = { protocol: summarizeProtocol(forgetful) };
+      const nemesis = readNemesis('partition@0.3');
+      const options = { ...optionsFor({ fixed }, 4), ...CALM, seconds: 8, nemesis };
+      const { failure } = new ProtocolRun(forgetful, options).run();
+      expect(shrinkFailure(forgetful, options, failure!).shrunk?.failure).toContain('never replied');
+    });
   });
 
   it('may ignore those of another shard', () => {
