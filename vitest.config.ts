@@ -34,7 +34,7 @@ const FIRST = [
     /\/(full-disk|backlog-limits|large-deletion-[\w-]+|small-objects-[\w-]+|lagging-[\w-]+)\.test\.ts$/,
   ),
   /\/guarantees\/(killed-leader|maelstrom)\.test\.ts$|\.pipes\.test\.ts$/,
-  /\/(conformance|store|trouble|repairs|models|reductions|actor-run|disk-space\.model)\.test\.ts$/,
+  /\/(conformance|store|trouble|repairs|models|reductions|actor-run|disk-space\.model\.soak)\.test\.ts$/,
   // These keep the cores busy while the others wait.
   /\/(installed-package|client-package|nodes|actors|durable|large-actors|sandbox|charts|test|page)(\.e2e)?\.test\.ts$/,
   /\/(readme|first-node-starts-a-second-cluster|conflict-store|hostile-actors|ready-before-catching-up)(\.e2e)?\.test\.ts$/,

@@ -1,6 +1,7 @@
 import { afterEach, beforeEach, expect, it, vi } from 'vitest';
 import { type ConnectOptions, connect, type RequestFailed } from '../../src/client/index.ts';
 import { type Admission, CallWindow, MAX_CALLS } from '../../src/client/window.ts';
+import { soakOnly } from '../support/more.ts';
 import { FakeCluster } from './fake-cluster.ts';
 
 beforeEach(() => void vi.useFakeTimers());
@@ -51,18 +52,21 @@ function createNode(options: ConnectOptions = {}) {
   return { node, client, send };
 }
 
-it.each([1, 20, 600])('serves a long burst of many sessions to %d actors, each in order', async (actors) => {
-  const { node, send } = createNode();
-  expect(
-    await tally(
-      times(600, (number) => send(number % actors, number)),
-      12_100,
-    ),
-  ).toEqual({ served: 600 });
-  expect(node.numbers.filter((number) => number % actors === 0)).toEqual(
-    times(600 / actors, (at) => at * actors),
-  );
-});
+it.each([20, ...soakOnly(1, 600)])(
+  'serves a long burst of many sessions to %d actors, each in order',
+  async (actors) => {
+    const { node, send } = createNode();
+    expect(
+      await tally(
+        times(600, (number) => send(number % actors, number)),
+        12_100,
+      ),
+    ).toEqual({ served: 600 });
+    expect(node.numbers.filter((number) => number % actors === 0)).toEqual(
+      times(600 / actors, (at) => at * actors),
+    );
+  },
+);
 
 it('serves a long burst through one handle', async () => {
   const actor = createNode().client.actor('a', '1');
@@ -93,29 +97,28 @@ it('serves a bounded number of callers, also when their calls suddenly become sl
   expect(await tally(callers, 100_000)).toEqual({ 'served,served,served': 200 });
 });
 
-it.each([
-  [1, {}],
-  [100, {}],
-  [100, { deadlineMs: 5000 }],
-])('refuses an open loop to %d actors with %o, keeps the goodput, and recovers', async (actors, options) => {
-  const { node, send } = createNode(options);
-  node.stepMs = 50;
-  const offer = async (count: number, gapMs: number) => {
-    const calls = [];
-    for (let number = 0; number < count; number += 1) {
-      calls.push(send(number % actors));
-      await vi.advanceTimersByTimeAsync(gapMs);
-    }
-    return calls;
-  };
-  await offer(500, 20);
-  const steady = await offer(1000, 20);
-  await offer(20, 100);
-  expect(await tally(await offer(50, 100), 1000)).toEqual({ served: 50 });
-  const { served = 0, unsent = 0 } = await tally(steady, 0);
-  expect(served).toBeGreaterThan(380);
-  expect(served + unsent).toBeGreaterThan(990);
-});
+it.each([[1, {}], [100, {}], ...soakOnly<[[number, object]]>([100, { deadlineMs: 5000 }])])(
+  'refuses an open loop to %d actors with %o, keeps the goodput, and recovers',
+  async (actors, options) => {
+    const { node, send } = createNode(options);
+    node.stepMs = 50;
+    const offer = async (count: number, gapMs: number) => {
+      const calls = [];
+      for (let number = 0; number < count; number += 1) {
+        calls.push(send(number % actors));
+        await vi.advanceTimersByTimeAsync(gapMs);
+      }
+      return calls;
+    };
+    await offer(500, 20);
+    const steady = await offer(1000, 20);
+    await offer(20, 100);
+    expect(await tally(await offer(50, 100), 1000)).toEqual({ served: 50 });
+    const { served = 0, unsent = 0 } = await tally(steady, 0);
+    expect(served).toBeGreaterThan(380);
+    expect(served + unsent).toBeGreaterThan(990);
+  },
+);
 
 it('fails a full queue within the default deadline of an outage, and then serves again', async () => {
   const { send } = createNode();

@@ -6,7 +6,7 @@ import { createLeasedKeyStore } from './leased-key-store.ts';
  * A node refused writes when keys with leases took a tenth of its disk.
  *
  * Cause: each lease, its due time and each of its keys were items of their own, with long names. The soak of
- * `disk-space.model.test.ts` fills real disks with them.
+ * `disk-space.model.soak.test.ts` fills real disks with them.
  */
 
 const KEYS = Array.from({ length: 2000 }, (_, i) => `services/${10_000 + i}`);

@@ -29,8 +29,8 @@ it('can plant each bug of the benchmark', () => {
 
 it.each([
   'Raft: the longest log wins a vote',
-  'Raft: the vote is not durable',
   ...soakOnly(
+    'Raft: the vote is not durable',
     'Raft: an entry of an old term is committed by counting',
     'Raft: a vote of an old term counts',
     'Raft: the leader reads locally',

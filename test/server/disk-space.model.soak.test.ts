@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
 import { randomLeaseId } from '../../src/host/entropy.ts';
 import { Prng } from '../../src/util/prng.ts';
-import { MORE, SOAK } from '../support/more.ts';
+import { MORE } from '../support/more.ts';
 import { EmbeddedCluster } from './embedded-cluster.ts';
 
 /**
@@ -262,7 +262,7 @@ async function startCluster(prng: Prng, sizesMib: readonly number[]): Promise<Sp
   return new SpaceModel(cluster, prng, diskBytes);
 }
 
-const SEEDS = Array.from({ length: SOAK ? 2 * MORE : 1 }, (_, i) => i + 1);
+const SEEDS = Array.from({ length: 2 * MORE }, (_, i) => i + 1);
 
 it.for(SEEDS)(
   'nodes accept writes while their keys take at most a third of their disks (seed %i)',
@@ -270,12 +270,9 @@ it.for(SEEDS)(
   { timeout: 1_200_000 },
   async (seed, { skip }) => {
     const prng = new Prng(seed);
-    const smallMib = prng.pick(SOAK ? [48, 56, 64] : [48]);
+    const smallMib = prng.pick([48, 56, 64]);
     // The small disks are always needed for a majority.
-    const sizesMib = prng.pick([
-      [2 * smallMib, smallMib],
-      ...(SOAK ? [[smallMib], [2 * smallMib, smallMib, smallMib]] : []),
-    ]);
+    const sizesMib = prng.pick([[2 * smallMib, smallMib], [smallMib], [2 * smallMib, smallMib, smallMib]]);
     const model = (await startCluster(prng, sizesMib)) ?? skip('this user may not mount a file system');
     for (let round = 0; round < 3; round += 1) {
       await model.changeLeader();
@@ -292,7 +289,7 @@ it.for(SEEDS)(
   },
 );
 
-it.runIf(SOAK).for([
+it.for([
   { what: 'the smallest values', valueBytes: 100, writesPerKey: 1, keysPerLease: 0 },
   { what: 'the smallest values, many on each lease', valueBytes: 100, writesPerKey: 1, keysPerLease: 10_000 },
   { what: 'the smallest values, each on its own lease', valueBytes: 100, writesPerKey: 1, keysPerLease: 1 },
