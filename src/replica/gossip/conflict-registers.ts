@@ -80,7 +80,10 @@ export class ConflictRegisters {
     );
     this.siblings = new VirtualActors(
       siblingsStepper,
-      { name: ({ name }) => `siblings ${name}`, load: ({ name }) => this.#loadVersionsSnapshot(name) },
+      {
+        name: ({ name }) => `siblings ${name}`,
+        load: ({ name, event }) => this.#loadVersionsSnapshot(name, event),
+      },
       steps,
     );
     listen(this.lww.outlet, ({ cause, effect }) => this.#handleLwwEffect(cause.name, effect));
@@ -205,8 +208,13 @@ export class ConflictRegisters {
     return lwwStepper.at(entry.deleted ? deletedEntry : liveEntry, { entry });
   }
 
-  #loadVersionsSnapshot(name: string): SnapshotFrom<SiblingsMachine> {
-    const versions = this.#gossip.items.versions(name);
+  #loadVersionsSnapshot(
+    name: string,
+    { type }: EventFromLogic<SiblingsMachine>,
+  ): SnapshotFrom<SiblingsMachine> {
+    // A merge starts from the stored versions, so that it also stores what the lineage has changed.
+    const versions =
+      type === 'versions.read' ? this.#gossip.currentVersions(name) : this.#gossip.items.versions(name);
     if (versions === NO_VERSIONS) return noVersions;
     const liveCount = read(versions).length;
     const state = liveCount === 0 ? deletedVersions : liveCount === 1 ? settledVersions : conflictedVersions;

@@ -383,7 +383,7 @@ export class ConflictStoreReplica implements Replica {
 
   /** Returns a key's versions in version-vector mode. They may not be durable yet. */
   versions(name: string): Versions {
-    return this.#gossip.items.versions(name);
+    return this.#gossip.currentVersions(name);
   }
 
   /** The shortest context that covers the versions of a key, as `versions` has just returned them. */

@@ -13,6 +13,7 @@ import {
   type Summary,
 } from '../../../machines/gossip/messages.ts';
 import { type Json, sameJson } from '../../../machines/json.ts';
+import { merge, NO_VERSIONS, type Versions } from '../../../machines/register/versions.ts';
 import { type ActorStep, ChartActor, emit, listen } from '../../runtime/chart-actor.ts';
 import type { Timers } from '../../runtime/ports.ts';
 import { createStepper } from '../../runtime/step.ts';
@@ -332,6 +333,12 @@ export class Gossip {
     const isIdle = () => peer.actor.snapshot.matches({ acquainted: 'idle' });
     if (peer.needsUrgentSync && this.#replicatesTo(peer) && isIdle())
       emit(peer.actor.inbox, { type: 'round.requested' });
+  }
+
+  /** A key's versions as clients see them. The lineage may have grown since they were stored, and replace some of them. */
+  currentVersions(name: string): Versions {
+    const stored = this.items.versions(name);
+    return stored.length < 2 ? stored : merge(stored, NO_VERSIONS, this.metadata.value.lineage);
   }
 
   /** Stores a changed item. */

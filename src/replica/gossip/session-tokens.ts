@@ -1,7 +1,10 @@
 import { countOf, type VectorEntry, type VersionVector } from '../../../machines/clocks/version-vector.ts';
+import { NO_LINEAGE } from '../../../machines/register/lineage.ts';
 import { raisedFloor } from '../../../machines/register/owner.ts';
+import { eventOf } from '../../../machines/register/versions.ts';
 import { formatToken, MAX_TOKEN_LENGTH } from '../../../machines/session/token.ts';
 import type { Gossip } from './gossip.ts';
+import { readItem } from './items.ts';
 
 /** A client joins the tokens of several nodes, and the result must still fit in a cookie. */
 const MAX_ISSUED_LENGTH = MAX_TOKEN_LENGTH / 4;
@@ -30,6 +33,8 @@ export class SessionTokens {
   readonly #markerActor: string;
   /** The clock before the latest marker. That marker implies these events, so tokens omit them. */
   #implied: VersionVector = [];
+  /** A lineage that is known to every node whose clock covers this node's clock. */
+  #coveredLineage = NO_LINEAGE;
   #latest = { cluster: '', vector: this.#implied, token: '' };
   #randomState: number;
 
@@ -52,7 +57,7 @@ export class SessionTokens {
    * the clock. That is enough for a write, because its event travels with the whole item
    */
   issue(id: string | null): string {
-    if (this.#gossip.aheadOfClock.has(id) && this.canCover(id)) this.#addMarker();
+    if (this.#isAhead(id) && this.canCover(id)) this.#addMarker();
     const token = this.#format();
     if (token.length <= MAX_ISSUED_LENGTH) return token;
     // Each lost disk leaves an entry in the clock for good.
@@ -62,7 +67,35 @@ export class SessionTokens {
 
   /** False if the item needs a marker that no peer would get soon. All later tokens would work only at this node. */
   canCover(id: string | null): boolean {
-    return !this.#gossip.aheadOfClock.has(id) || !this.#gossip.isSyncDelayed;
+    return !this.#isAhead(id) || !this.#gossip.isSyncDelayed;
+  }
+
+  #isAhead(id: string | null): boolean {
+    if (this.#gossip.aheadOfClock.has(id)) return true;
+    return this.#isLineageAhead() && (id === null || this.#hasUnseenEvent(id));
+  }
+
+  /** Whether this node has heard of an incarnation, but has none of its events in the clock. */
+  #isLineageAhead(): boolean {
+    const { clock, metadata } = this.#gossip;
+    const { lineage } = metadata.value;
+    if (lineage === this.#coveredLineage) return false;
+    const isAhead = Object.entries(lineage).some(
+      ([incarnation, parent]) =>
+        !Object.hasOwn(this.#coveredLineage, incarnation) &&
+        !isMarker(parent) &&
+        !clock.hasSeen([incarnation, parent[1] + 1]),
+    );
+    if (!isAhead) this.#coveredLineage = lineage;
+    return isAhead;
+  }
+
+  /** A client's context can bring an event before its owner does. The lineage decides which siblings that event replaces. */
+  #hasUnseenEvent(id: string): boolean {
+    const { clock, items } = this.#gossip;
+    const text = items.text(id);
+    const item = text === null ? null : readItem(id, text);
+    return item?.kind === 'vv' && !item.versions.every((slot) => clock.hasSeen(eventOf(slot)));
   }
 
   #format(): string {
@@ -85,6 +118,7 @@ export class SessionTokens {
       count = parent[1];
     }
     this.#implied = clock.vector;
+    this.#coveredLineage = metadata.value.lineage;
     // A peer that has seen a count in a forged token would take the real marker for lost.
     const { floor, random } = raisedFloor(count, this.#randomState);
     this.#randomState = random;

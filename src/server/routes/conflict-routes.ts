@@ -165,8 +165,14 @@ function listKeys(node: ConflictNode, prefix: string, request: FastifyRequest) {
   function* all() {
     for (const key of node.listKeys(prefix, after, selection)) {
       const entry = node.mode === 'lww' ? node.entry(key) : null;
-      if (entry === null) yield { key, ...readSiblings(node, key) };
-      else yield { key, value: entry.value, ts: entry.ts };
+      if (entry !== null) {
+        yield { key, value: entry.value, ts: entry.ts };
+        continue;
+      }
+      // The index counts stored versions, some of which the lineage may have replaced since.
+      const siblings = readSiblings(node, key);
+      if (selection === 'conflicts' ? siblings.conflict : siblings.values.length > 0)
+        yield { key, ...siblings };
     }
   }
   const { items, hasMore } = takePage(all(), limit, (item) => JSON.stringify(item).length);

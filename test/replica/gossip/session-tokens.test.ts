@@ -1,4 +1,7 @@
 import { expect, it } from 'vitest';
+import type { VersionVector } from '../../../machines/clocks/version-vector.ts';
+import { itemId } from '../../../machines/gossip/messages.ts';
+import { eventOf, read } from '../../../machines/register/versions.ts';
 import { type ClockToken, parseToken } from '../../../machines/session/token.ts';
 import { ReplicaCluster } from '../../support/replica-cluster.ts';
 
@@ -152,4 +155,34 @@ it('a forged marker does not make the next real one count as lost', () => {
   write('n3', 'shown');
   cluster.run(10);
   expect(present('n2', issue('n1'))).toBe('behind');
+});
+
+it('a token covers a sibling that only the lineage shows to be replaced', () => {
+  const { cluster, present } = start(60_000);
+  const write = (node: string, value: string, context: VersionVector) => {
+    cluster.submit(node, 1, { type: 'vv_write', key: 'x', value, context });
+    cluster.run(50);
+  };
+  const versionsAt = (node: string) => cluster.replica(node).versions('"x"');
+  const valuesAt = (node: string) => read(versionsAt(node)).map(({ value }) => value);
+  write('n1', 'first', []);
+  cluster.cutOff('n1');
+  cluster.restart('n1');
+  write('n1', 'second', versionsAt('n1').map(eventOf));
+  // The context names an incarnation of n1 of which the others have not heard.
+  write('n2', 'third', versionsAt('n1').map(eventOf));
+  expect(valuesAt('n3')).toEqual(['first', 'third']);
+
+  cluster.cutOff('n2');
+  cluster.replica('n2').metadata.merge(cluster.replica('n1').metadata.value);
+  expect(valuesAt('n2')).toEqual(['third']);
+  const { tokens } = cluster.replica('n2');
+  expect(present('n3', tokens.issue(itemId('vv', '"other"')))).toBe('covered');
+  const token = tokens.issue(itemId('vv', '"x"'));
+  expect(present('n3', token)).toBe('behind');
+
+  cluster.cut.clear();
+  cluster.cutOff('n1');
+  cluster.run(600_000);
+  expect([present('n3', token), valuesAt('n3')]).toEqual(['covered', ['third']]);
 });
