@@ -1,4 +1,4 @@
-import { readFileSync } from 'node:fs';
+import { existsSync, readFileSync } from 'node:fs';
 import { availableParallelism } from 'node:os';
 import { pathToFileURL } from 'node:url';
 import { yieldToEventLoop } from '../host/clock.ts';
@@ -288,7 +288,7 @@ function followUp(
 /** A replay may pass without the variables that the module reads. Their values may be secret, so only the names appear. */
 function describeEnvironment({ protocol, actors }: SimulationOptions): string[] {
   const file = actors ?? protocol?.file;
-  const source = file === undefined ? '' : readFileSync(file, 'utf8');
+  const source = file !== undefined && existsSync(file) ? readFileSync(file, 'utf8') : '';
   const names = [...new Set(source.match(/(?<=process\.env\.)\w+/g))].filter((name) => name in process.env);
   return names.length === 0 ? [] : [`For these commands, set ${inWords(names, 'and')} as in this run.`];
 }

@@ -96,8 +96,7 @@ export function runTask(
   const sink = messageLog ? logging(messageLog, records) : (records ?? null);
   const run = create?.(sink) ?? createRun(options, listen, sink);
   const held: (() => void)[] = [];
-  const result = shrinks && options.protocol ? withHeldConsole(held, () => run.run()) : run.run();
-  if (result.failure === null) for (const release of held.splice(0)) release();
+  const result = shrinks && options.protocol ? runWithHeldLogs(run, held) : run.run();
   const { failure, verdict, traceHash, stats } = result;
   const survival = survivalOf(verdict);
   return {
@@ -116,6 +115,18 @@ export function runTask(
     },
     source: () => ({ ...simulationSource(result), command: replayCommand(options), messageLog }),
   };
+}
+
+/** Prints the log lines of a run at its end, also after an exception. Those of a failed run stay in `held`. */
+function runWithHeldLogs(run: SimulatedRun<object>, held: (() => void)[]) {
+  let hasFailed = false;
+  try {
+    const result = withHeldConsole(held, () => run.run());
+    hasFailed = result.failure !== null;
+    return result;
+  } finally {
+    if (!hasFailed) for (const release of held.splice(0)) release();
+  }
 }
 
 /** A sink that puts the messages of a trace into a log, and passes all records on. */
