@@ -169,7 +169,7 @@ test.each([
   [Symbol('a'), 'event.note.0 is a Symbol'],
   [Promise.resolve(), 'event.note.0 is a Promise'],
   [new Map([['a', new WeakMap()]]), 'event.note.0.0.1 is a WeakMap'],
-  [{ toJSON: () => new WeakMap() }, 'event.note.0 is a WeakMap'],
+  [{ toJSON: () => new WeakMap() }, 'event.note.0 is an object whose toJSON returns a WeakMap'],
 ])('an event that serialization would change is not sent: %s', async (value, text) => {
   const actor = cluster.actor('order', 'exact');
   await expect(actor.send({ type: 'PAY', amount: 5, unset: undefined, note: [value] })).rejects.toThrow(text);

@@ -191,8 +191,10 @@ export function findAddedField(container: object, items = 0): string | undefined
  */
 function describeJsonLoss(value: unknown, converted: unknown): string | null {
   // The promises of some libraries have a `toJSON`, which returns only their status.
-  if (!Object.is(value, converted) && !isThenable(value))
-    return describeJsonLoss(converted, converted) ?? CONVERTED;
+  if (!Object.is(value, converted) && !isThenable(value)) {
+    const loss = describeJsonLoss(converted, converted);
+    return loss === null ? CONVERTED : `an object whose toJSON returns ${loss}`;
+  }
   if (Array.isArray(value)) return hasNamedFields(value) ? 'an array with named fields' : null;
   const isLost =
     typeof value === 'object'
