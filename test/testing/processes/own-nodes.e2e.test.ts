@@ -41,10 +41,12 @@ test.runIf(SOAK)('acknowledged writes survive a power failure of all nodes durin
 test.runIf(SOAK)(
   'membership changes during kills cause no anomaly, also in the replies of a removed node',
   async () => {
-    // Of the changes that are drawn, only one in seven is possible with three members.
-    const faults = ['--nemesis', 'membership@10,kill', '--time-limit', '6'];
-    const { results } = await runTest([...faults, ...SHORT_LOGS]);
-    expect(results.faults.map(({ fault }) => fault)).toContain('membership');
+    const args = ['--nemesis', 'membership@10,kill', '--time-limit', '6', ...SHORT_LOGS];
+    const faults: string[] = [];
+    // A change needs a leader, which is rare between kills on a busy machine.
+    for (let runs = 0; runs < 10 && !faults.includes('membership'); runs += 1)
+      faults.push(...(await runTest(args)).results.faults.map(({ fault }) => fault));
+    expect(faults).toContain('membership');
   },
 );
 

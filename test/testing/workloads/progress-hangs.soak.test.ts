@@ -51,7 +51,9 @@ describe.each(Object.entries({ ...HANGS, ...DEAF }))('a hang in %s', (name, [eve
     ['test', '--nodes n1,n2,n3 --time-limit 3 --rate 30 --settle-time 2 --recovery-timeout 3'],
   ] as const)('fails %s', async (command, options) => {
     const imports = `import example from '${resolve(`examples/protocols/${name}.ts`)}';\n`;
-    const call = `withHang(example, ${JSON.stringify(events.split(' '))}, ${name in DEAF ? 0 : 2000})`;
+    // Its timers fire in order, and pings use up `--timeouts`, so the search never gets as far as two seconds.
+    const afterMs = name === 'primary-backup' && command === 'check' ? 100 : 2000;
+    const call = `withHang(example, ${JSON.stringify(events.split(' '))}, ${name in DEAF ? 0 : afterMs})`;
     const { status, text } = await run(command, call, options, imports);
     expect(status, text).toBe(1);
     expect(text).toMatch(PROGRESS);
