@@ -54,7 +54,7 @@ describe.concurrent('a correct cluster', () => {
   });
 
   test('does not respond while n1 is partitioned, and recovers afterwards', async () => {
-    const args = ['--time-limit', '5', '--nemesis', 'partition:leader', '--mix', '1:2:2', ...LOW_RATE];
+    const args = ['--time-limit', '5', '--nemesis', 'partition:leader', ...LOW_RATE];
     const { code, results, history, text } = await tested(null, [...args, '--nemesis-interval', '0.5']);
     expect(code).toBe(0);
     expect(faultsIn(history).at(-1)).toBe('heal');
@@ -190,14 +190,13 @@ describe.concurrent('a faulty cluster', () => {
 });
 
 test('a write without a reply has an unknown outcome, and its client continues as a new process', async () => {
-  const args = ['--time-limit', '1.2', '--mix', '0:1:0', '--concurrency', '3', ...ONE_NODE];
+  const args = ['--time-limit', '1.2', '--concurrency', '12', ...ONE_NODE];
   const { code, history, results, text } = await tested('silent', args);
-  const lost = operations(history).filter(({ f, outcome }) => f === 'write' && outcome !== 'ok');
-  // Each of the three clients waits a second, once or twice.
+  const lost = operations(history).filter(
+    ({ f, completion }) => f !== 'read' && completion?.error === 'no reply',
+  );
   expect(lost.length).toBeGreaterThanOrEqual(3);
-  expect(
-    lost.every(({ outcome, completion }) => outcome === 'info' && completion?.error === 'no reply'),
-  ).toBe(true);
+  expect(lost.every(({ outcome }) => outcome === 'info')).toBe(true);
   expect(new Set(lost.map(({ process }) => process)).size).toBe(lost.length);
   expect(results.operations.all.info).toBe(lost.length);
   // The reads at the end are linearizable, but a run that served nothing proves nothing.

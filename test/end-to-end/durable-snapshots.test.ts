@@ -16,7 +16,7 @@ async function start(...args: readonly string[]): Promise<void> {
     ['n1', 'n2', 'n3'],
     [
       ...['--workload', 'ryw-kv', '--election-timeout-ms', '200', '--heartbeat-ms', '40'],
-      ...['--checkpoint-entries', '20', '--checkpoint-bytes', '200000', '--trailing-entries', '5', ...args],
+      ...['--checkpoint-entries', '20', '--trailing-entries', '5', ...args],
     ],
   );
   await cluster.startAll();

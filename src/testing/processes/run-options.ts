@@ -3,7 +3,7 @@ import type { ScriptedRequest } from '../../maelstrom/protocol/definition.ts';
 import type { TraceHost } from '../../trace/run-trace.ts';
 import type { Injection } from '../faults/grammar.ts';
 import type { PropertyMonitor } from '../simulator/property-monitor.ts';
-import type { Mix, Settings, Workload } from '../workloads/workload.ts';
+import type { Settings, Workload } from '../workloads/workload.ts';
 import type { ClusterOptions } from './cluster.ts';
 import type { Latency } from './network.ts';
 
@@ -30,8 +30,6 @@ export type RunOptions = Pick<ClusterOptions, 'program' | 'nodes' | 'initTimeout
   /** Operations per second over all clients; Infinity: as many as possible. */
   readonly rate: number;
   readonly timeMs: number;
-  /** Weights of the kinds of operations (default: the workload's own). */
-  readonly mix?: Mix | undefined;
   /** How many keys are in use at a time (default: the workload's own number). */
   readonly keys?: number | undefined;
   /** The error of each node's wall clock, in milliseconds; 0 for nodes that are not named. */

@@ -186,12 +186,11 @@ export class ProcessRun {
   /** Starts the nodes, runs load and faults, ends all faults, and makes the final calls at every node. */
   async start(): Promise<void> {
     if (!(await this.#startNodes())) return;
-    const { workload, concurrency, mix, keys, nodes, settings } = this.options;
+    const { workload, concurrency, keys, nodes, settings } = this.options;
     const drawn = workload.clients({
       prng: this.#prng.fork(),
       count: concurrency,
       nodes: () => this.#servers,
-      mix,
       keys,
       settings,
     });

@@ -34,7 +34,6 @@ function counter(name: string, about: string, leastDelta: number, mix: Mix): Pro
     },
     needs: 'one',
     settles: true,
-    mix,
     clients(options) {
       const add = (sign?: number) => {
         const extreme = sign === 1 ? MAX_DELTA : leastDelta;

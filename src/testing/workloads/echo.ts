@@ -14,7 +14,6 @@ export const echo: ProtocolWorkload = {
   rule: 'each echo equals its request',
   replies: {},
   needs: 'one',
-  mix: { echo: 1 },
   clients: (options) => ({
     next(client) {
       const value = `Please echo ${options.prng.below(128)}`;

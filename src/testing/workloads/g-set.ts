@@ -40,7 +40,6 @@ export function setWorkload(
     },
     needs: 'one',
     settles: true,
-    mix,
     clients(options) {
       let value = -1;
       return updatingClients(options, mix, field, () => {

@@ -35,6 +35,8 @@ const offsets: FieldRule = (value) =>
     ? undefined
     : 'an object of keys, each with an integer';
 
+const MIX = { send: 47, poll: 47, assign: 6 };
+
 /** Maelstrom's `kafka`. */
 export const kafka: ProtocolWorkload = {
   ...MAELSTROM_RULES,
@@ -55,7 +57,6 @@ export const kafka: ProtocolWorkload = {
   settles: true,
   settings: ['maxWritesPerKey'],
   // Maelstrom assigns keys in 1 of 64 operations. Then most polls of a short run ask for nothing.
-  mix: { send: 47, poll: 47, assign: 6 },
   clients: (options) => new KafkaClients(options),
   toOperations({ request: { type: f, key, msg, keys, offsets } }, history) {
     if (f === 'poll' || f === 'commit_offsets') return [{ f, value: offsets }];
@@ -113,7 +114,7 @@ class KafkaClients implements Clients {
   }
 
   next(client: number): Call {
-    const { prng, mix = kafka.mix } = this.#options;
+    const { prng, mix = MIX } = this.#options;
     const node = nodeOf(client, this.#options);
     const consumer = this.#consumer(client);
     const { positions, uncommitted } = consumer;
@@ -140,7 +141,7 @@ class KafkaClients implements Clients {
   }
 
   *scenario(): Iterable<ScenarioStep> {
-    if (this.#hasResumed || this.#options.mix?.send === 0) return;
+    if (this.#hasResumed) return;
     const key = this.#keys.reserve();
     let messages = 0;
     const send = () => this.#send([key, ++messages]);

@@ -22,7 +22,6 @@ import {
   draw,
   type Headline,
   type HistoryVerdict,
-  listKinds,
   type Mix,
   type Probe,
   type ProtocolWorkload,
@@ -38,6 +37,8 @@ const REPLIES: ReplyShapes = {
   cas: [{ type: 'cas_ok', fields: {} }],
 };
 
+const MIX = { read: 50, write: 20, cas: 30 };
+
 /** Maelstrom's `lin-kv`: registers that must be linearizable. */
 export const linKv: ProtocolWorkload = {
   name: 'lin-kv',
@@ -47,8 +48,7 @@ export const linKv: ProtocolWorkload = {
   replies: REPLIES,
   needs: 'majority',
   isMaelstroms: true,
-  mix: { read: 50, write: 20, cas: 30 },
-  clients: (options) => new RegisterClients(options, linKv.mix),
+  clients: (options) => new RegisterClients(options, MIX),
   toOperations({ request }) {
     const { type: f, key = null, value = null, from = null, to = null } = request;
     if (f === 'read') return [{ f, key }];
@@ -155,17 +155,14 @@ export class RegisterClients implements Clients {
 
   /** A store may refuse every `cas` with a definite error, but one that has served it must go on. */
   listProbes(): Probe[] {
-    return listKinds(this.#mix)
+    return Object.keys(this.#mix)
       .filter((kind) => kind !== 'cas' || this.#cas !== 'refused')
       .map((kind) => this.probe(kind));
   }
 
   scenario(_client: number): ScenarioStep[] {
     const key = this.reserveKey();
-    return SCENARIO.filter(([kind]) => listKinds(this.#mix).includes(kind)).map(
-      ([kind, variant, from]) =>
-        () => ({ ...this.register(kind, key, from), variant }),
-    );
+    return SCENARIO.map(([kind, variant, from]) => () => ({ ...this.register(kind, key, from), variant }));
   }
 
   protected probe(kind: string): Probe {

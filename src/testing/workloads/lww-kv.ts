@@ -25,7 +25,6 @@ import {
   type Figure,
   type Headline,
   type HistoryVerdict,
-  listKinds,
   type Mix,
   type Probe,
   type ProtocolWorkload,
@@ -88,16 +87,15 @@ export function lwwKv(mode: Mode): ProtocolWorkload {
     replies: REPLIES,
     needs: 'one',
     nodesMustAgree: true,
-    mix: MIX,
     clients: (options) => new StoreClients(options, mode),
     toOperations: (call, history) => toOperations(call, history, mode),
     check: (history, context) => survivalVerdict(history, mode, context),
-    basic: { mix: BASIC_MIX, clients: (options) => new BasicClients(options, mode) },
+    basic: { clients: (options) => new BasicClients(options, mode) },
   };
 }
 
 const MIX: Mix = { read: 35, write: 53, delete: 12 };
-const BASIC_MIX: Mix = { read: 40, write: 60, delete: 0 };
+const BASIC_MIX: Mix = { read: 40, write: 60 };
 const KEYS = 10;
 
 /**
@@ -152,7 +150,7 @@ class StoreClients implements Clients {
   }
 
   listProbes(): Probe[] {
-    return listKinds(this.#options.mix ?? MIX).map((kind) => this.single(kind, ''));
+    return Object.keys(MIX).map((kind) => this.single(kind, ''));
   }
 
   single(kind: string, node: string): Call {
@@ -224,16 +222,14 @@ class BasicClients implements Clients {
 
   /** A new client has seen nothing, so its first write is concurrent with an earlier one. Its second replaces the first. */
   scenario(client: number): ScenarioStep[] {
-    if (this.#missing.size === 0 || this.#options.mix?.write === 0) return [];
+    if (this.#missing.size === 0) return [];
     const slot = this.#activeKeys.findIndex((key) => this.#latest.has(key));
     return ['write', 'write', 'read'].map((f) => () => this.#call(client, f, this.#activeKeys.at(slot)!, ''));
   }
 
   /** Each write has its own key, because the outcome of the one before it may be unknown. */
   listProbes(client: number): Probe[] {
-    return listKinds(this.#options.mix ?? BASIC_MIX).map((kind) =>
-      this.#call(client, kind, `probe${this.#writes}`, ''),
-    );
+    return Object.keys(BASIC_MIX).map((kind) => this.#call(client, kind, `probe${this.#writes}`, ''));
   }
 
   finalCalls(node: string): Call[] {

@@ -17,7 +17,7 @@ import type {
   RequestedOperation,
   Workload,
 } from './workload.ts';
-import { draw, listKinds, type Mix, VALIDITY } from './workload.ts';
+import { draw, type Mix, VALIDITY } from './workload.ts';
 
 /** What Maelstrom's workloads have in common, apart from the key-value stores. */
 export const MAELSTROM_RULES = { timeoutMs: 5000, eachKindMustSucceed: true, isMaelstroms: true } as const;
@@ -109,13 +109,12 @@ export function updatingClients(
   update: (sign?: number) => Omit<Call, 'node'>,
   signs: readonly number[] = [1],
 ): Clients {
-  const hasUpdates = listKinds(options.mix ?? mix).some((kind) => kind !== 'read');
-  const missingSigns = hasUpdates ? [...signs, ...signs] : [];
+  const missingSigns = [...signs, ...signs];
   const read = (f: string) => ({ operation: { f }, request: { type: 'read' } });
   return {
     next: (client) => ({
       node: nodeOf(client, options),
-      ...(draw(options.mix ?? mix, options.prng) === 'read' ? read('read') : update()),
+      ...(draw(mix, options.prng) === 'read' ? read('read') : update()),
     }),
     ended(_, { request, operation }, reply) {
       const outcome = outcomeBy(reply, request.type === 'read', (body) => body[field]);
@@ -124,7 +123,7 @@ export function updatingClients(
       return outcome;
     },
     scenario: () => missingSigns.map((sign) => () => update(sign)),
-    listProbes: () => listKinds(options.mix ?? mix).map((kind) => (kind === 'read' ? read(kind) : update())),
+    listProbes: () => Object.keys(mix).map((kind) => (kind === 'read' ? read(kind) : update())),
     finalCalls: (node) => [{ node, ...read('final_read') }],
   };
 }

@@ -79,7 +79,6 @@ export function createModelWorkload(
     rule: 'any reply is allowed',
     replies: { '*': [] },
     needs: 'majority',
-    mix: {},
     clients: (clientsOptions) => createClients(options, clientsOptions),
     toOperations: ({ request }) => (hasTransitionFor(types, request.type) ? [toOperation(request)] : []),
     check: () => UNCHECKED,

@@ -23,7 +23,6 @@ import {
   type Figure,
   type Headline,
   type HistoryVerdict,
-  listKinds,
   type Mix,
   type Probe,
   type ProtocolWorkload,
@@ -66,7 +65,9 @@ const REPLIES: ReplyShapes = {
   ],
 };
 
-const BASIC_MIX: Mix = { read: 0, write: 40, cas: 0, ryw_read: 60 };
+const BASIC_MIX: Mix = { write: 40, ryw_read: 60 };
+
+const MIX = { read: 15, write: 20, cas: 15, ryw_read: 50 };
 
 /**
  * Registers whose replies show log indices, and reads that followers may serve. A user's store needs only `write` and
@@ -79,8 +80,7 @@ export const rywKv: ProtocolWorkload = {
   recorded: {},
   rule: 'clients read their own writes',
   replies: REPLIES,
-  mix: { read: 15, write: 20, cas: 15, ryw_read: 50 },
-  clients: (options) => new SessionClients(options, rywKv.mix),
+  clients: (options) => new SessionClients(options, MIX),
   toOperations,
   toProbe: (request) => (request.type === 'ryw_read' ? { ...request, last_write_index: 0 } : request),
   check: (history, context) => sessionsVerdict(history, context, GUARANTEES),
@@ -92,7 +92,6 @@ export const rywKv: ProtocolWorkload = {
         fields,
       })),
     },
-    mix: BASIC_MIX,
     clients: (options) => new TokenClients(options, BASIC_MIX),
     check: (history, context) => sessionsVerdict(history, context, ['read-your-writes']),
   },
@@ -141,11 +140,10 @@ class TokenClients extends RegisterClients {
 
   override scenario(client: number): ScenarioStep[] {
     const key = this.reserveKey();
-    const kinds = SESSION_SCENARIO.filter((kind) => listKinds(this.#mix).includes(kind));
     // The last read reaches a follower before the write does.
-    return kinds.map((kind, index) => () => ({
+    return SESSION_SCENARIO.map((kind, index) => () => ({
       ...this.#inSession(client, kind, key),
-      changesNode: index === kinds.length - 1,
+      changesNode: index === SESSION_SCENARIO.length - 1,
     }));
   }
 
@@ -241,8 +239,7 @@ class SessionClients extends RegisterClients {
         kind === 'write' ? this.register(kind, key) : readByToken(key, session.shownIndex, true);
       return { request, operation: { ...operation, session: session.name } };
     };
-    const kinds = SESSION_SCENARIO.filter((kind) => listKinds(this.#mix).includes(kind));
-    return [...super.scenario(client), ...kinds.map(inSession)];
+    return [...super.scenario(client), ...SESSION_SCENARIO.map(inSession)];
   }
 
   #startSession(client: number): Session {

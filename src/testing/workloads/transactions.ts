@@ -16,7 +16,7 @@ import {
   verdictOf,
 } from './maelstrom.ts';
 import { anything, type FieldRule, listRule } from './replies.ts';
-import { draw, type HistoryVerdict, listKinds, type ProtocolWorkload, type Settings } from './workload.ts';
+import { draw, type HistoryVerdict, type ProtocolWorkload, type Settings } from './workload.ts';
 
 /** Far above the values that a protocol's own requests write. */
 const PROBE_OFFSET = 1_000_000;
@@ -94,13 +94,12 @@ function transactions(
     replies: { txn: [{ type: 'txn_ok', fields: { txn } }] },
     needs: 'majority',
     settings: ['consistencyModels', 'maxTxnLength', 'maxWritesPerKey'],
-    mix,
     clients(options) {
       const { prng, settings } = options;
       const keys = new KeyPool(options);
       const stepOf = (kind: string): MicroOperation =>
         kind === 'r' ? ['r', keys.read(), null] : [write, ...keys.write()];
-      const step = () => stepOf(draw(options.mix ?? mix, prng));
+      const step = () => stepOf(draw(mix, prng));
       return {
         next(client) {
           const value = Array.from({ length: 1 + prng.below(settings?.maxTxnLength ?? 4) }, step);
@@ -112,13 +111,12 @@ function transactions(
         },
         ended: (_client, _call, reply) => outcomeBy(reply, false, (body) => body.txn),
         listProbes: () =>
-          listKinds(options.mix ?? mix).map((kind) => {
+          Object.keys(mix).map((kind) => {
             const value = [stepOf(kind)];
             const variant = kind === 'r' ? 'that reads' : 'that writes';
             return { variant, operation: { f: 'txn', value }, request: { type: 'txn', txn: value } };
           }),
         scenario() {
-          if (listKinds(options.mix ?? mix).length < 2) return [];
           const key = keys.reserve();
           let writes = 0;
           return SCENARIO.map((kinds) => () => {

@@ -13,7 +13,6 @@ export const uniqueIds: ProtocolWorkload = {
   rule: 'the ids are unique',
   replies: { generate: [{ type: 'generate_ok', fields: { id: anything } }] },
   needs: 'one',
-  mix: { generate: 1 },
   clients: (options) => ({
     next: (client) => ({
       node: nodeOf(client, options),

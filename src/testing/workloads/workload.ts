@@ -42,8 +42,6 @@ export type Workload = {
   readonly recorded?: RecordedHistories;
   /** A request that a node gets after each `init`, before those of clients. */
   setup?(nodes: readonly string[], settings?: Settings): Request;
-  /** The kinds of operations and how often clients choose each, as weights. */
-  readonly mix: Mix;
   /** If present, it has the first call of each client, in place of a steady load. Clients go on while they continue. */
   readonly script?: readonly Call[];
   /** The clients of one run. */
@@ -64,7 +62,7 @@ export type Workload = {
     mayTakeEffect: (operation: RecordedOperation) => boolean,
   ): boolean | Doubt;
   /** What differs for users' charts and programs, if Actorum's own store offers more than the problem asks for. */
-  readonly basic?: Partial<Pick<Workload, 'replies' | 'mix' | 'clients' | 'check'>>;
+  readonly basic?: Partial<Pick<Workload, 'replies' | 'clients' | 'check'>>;
 };
 
 /** Why a history does not tell whether an operation must wait. */
@@ -181,7 +179,7 @@ export type ClientsOptions = {
   readonly count: number;
   /** The current members of the cluster. */
   readonly nodes: () => readonly string[];
-  /** Weights that replace those of the workload. */
+  /** Weights for the random load of the key-value workloads and kafka, in place of their own. */
   readonly mix?: Mix | undefined;
   /** How many keys are in use at a time (default: the workload's own number). */
   readonly keys?: number | undefined;
@@ -256,11 +254,6 @@ export type Figure = readonly [name: string, text: string];
 /** The worst of several verdicts. */
 export function worstOf(all: readonly Validity[]): Validity {
   return all.includes(false) ? false : all.includes('unknown') ? 'unknown' : true;
-}
-
-/** The kinds of operations that a mix can draw. */
-export function listKinds(mix: Mix): string[] {
-  return Object.keys(mix).filter((kind) => mix[kind]! > 0);
 }
 
 /** Draws a kind of operation by the weights of a mix. */

@@ -176,7 +176,7 @@ describe('test with real processes', () => {
     ["masterAndProxies('none')", `${LOAD} --node-count 4 --nemesis kill:n2`, 0, 'kill: n2: stays down'],
     [
       'movingShard({ takesData: false })',
-      `${LOAD} --node-count 2 --concurrency 5 --key-count 5 --mix 7:3:0`,
+      `${LOAD} --node-count 2 --concurrency 5 --key-count 5`,
       1,
       'NOT LINEARIZABLE',
     ],

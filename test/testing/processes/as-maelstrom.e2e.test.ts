@@ -27,12 +27,12 @@ const ECHO = [
 ];
 
 describe.concurrent('a node is valid', () => {
-  // With many keys and mostly cas, keys are often missing. With one key and many clients, values often differ.
+  // With many keys, keys are often missing. With one key and many clients, values often differ.
   test.each([
     ['init-with-fields', '', ''],
     ['no-code', 'without an integer "code"; the outcome is unknown', ''],
     ['code-as-text', 'without an integer "code"', ''],
-    ['only-22', 'reply with 20 if the key does not exist', '--key-count 6 --concurrency 6 --mix 1:1:8'],
+    ['only-22', 'reply with 20 if the key does not exist', '--key-count 6 --concurrency 6'],
     ['only-20', 'and 22 if its value is not "from"', '--key-count 1 --concurrency 8 --rate max'],
     ['stray', 'sent a reply without "in_reply_to"', ''],
     ['trailing', 'wrote more text after a message', ''],

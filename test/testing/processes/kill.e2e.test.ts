@@ -21,9 +21,9 @@ describe.concurrent('nodes that are killed', () => {
     const { code, history, results, text } = await tested(null, [
       '--nemesis',
       'kill:leader',
-      '--mix',
-      '0:1:0',
       ...TWO_NODES,
+      '--concurrency',
+      '24',
     ]);
     expect(results.anomalies).toEqual([]);
     expect(code).toBe(0);
@@ -37,15 +37,15 @@ describe.concurrent('nodes that are killed', () => {
     expect(text).toContain('kill: n1 (leader)');
     // A client that asked a node that was down does not know whether its write happened.
     const writes = history.filter(
-      ({ f, type, error }) => f === 'write' && type !== 'ok' && error === 'no reply',
+      ({ f, type, error }) => f !== 'read' && type !== 'ok' && error === 'no reply',
     );
     expect(writes.length).toBeGreaterThan(0);
     expect(new Set(writes.map(({ type }) => type))).toEqual(new Set(['info']));
   });
 
   test('are not linearizable when they lose their data', async () => {
-    // A write after the restart hides the loss, so most operations are reads.
-    const args = ['--nemesis', 'kill:leader', '--mix', '5:1:0', ...TWO_NODES];
+    // A write after the restart hides the loss, so there are several keys.
+    const args = ['--nemesis', 'kill:leader', '--key-count', '4', ...TWO_NODES];
     const { code, results, text } = await caught((seconds) =>
       tested('forgets', [...args, '--time-limit', String(4 * seconds)]),
     );

@@ -1,6 +1,7 @@
 import { fileURLToPath } from 'node:url';
 import { describe, expect, test } from 'vitest';
 import { GUARANTEES, operations, type SessionsResult } from '../../../src/testing/histories/index.ts';
+import { rywKv } from '../../../src/testing/workloads/ryw-kv.ts';
 import { SOAK } from '../../support/more.ts';
 import { caught, LOW_RATE, type Ran, ran, TWO_NODES } from './ran.ts';
 
@@ -92,8 +93,10 @@ test.runIf(SOAK)('the real nodes keep every guarantee through partitions and a f
   }
 });
 
-test('a run of writes alone has no verdict', async () => {
-  const run = await tested(null, ['--mix', '0:1:0:0', '--time-limit', '0.8', ...TWO_NODES, ...LOW_RATE]);
-  expect(run.code).toBe(2);
-  expect(sessionsOf(run).guarantees['read-your-writes'].verdict).toBe('unknown');
+test('the writes of a run alone have no verdict', async () => {
+  const { history } = await tested(null, ['--time-limit', '0.8', ...TWO_NODES, ...LOW_RATE]);
+  const writes = history.filter(({ f }) => f === 'write').map((event, index) => ({ ...event, index }));
+  const { valid, details } = rywKv.basic!.check!(writes, { isCancelled: () => false, circumstances: {} });
+  expect(valid).toBe('unknown');
+  expect((details.sessions as SessionsResult).guarantees['read-your-writes'].verdict).toBe('unknown');
 });

@@ -46,7 +46,6 @@ export function actorsWorkload(scenario: Scenario): Workload {
     needs: 'majority',
     // Timers and promises must end.
     settles: true,
-    mix: MIX,
     clients: (options) => new ActorClients(scenario, options),
     check: (history) => checkActors(scenario, history),
   };
@@ -82,13 +81,13 @@ class ActorClients implements Clients {
   }
 
   next(client: number): Call {
-    const { prng, nodes, mix = MIX } = this.#options;
+    const { prng, nodes } = this.#options;
     const node = prng.pick(nodes());
     const again = this.#again.get(client);
     if (again !== undefined) return { ...again, node };
     const copy = this.#copyFor(client);
     const { names } = copy;
-    if (draw(mix, prng) === 'read') {
+    if (draw(MIX, prng) === 'read') {
       const key = prng.pick([...names.values()]);
       const [actor, id] = splitName(key);
       return { node, operation: { f: 'read', key }, request: { type: 'read_actor', actor, id } };

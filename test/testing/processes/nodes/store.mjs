@@ -56,8 +56,8 @@ function request(client, body) {
   if (is('nobody') && requests === 1) send('c999', { type: 'read_ok', value: 1, in_reply_to: 1 });
   if (is('impostor') && requests === 1)
     print(JSON.stringify({ src: me === 'n2' ? 'n3' : 'n2', dest: 'n1', body: { type: 'append.request' } }));
-  // The three clients of the load follow those that sent `init`. Later ones test whether the node recovers.
-  if (is('silent') && body.type === 'write' && Number(client.slice(1)) <= nodes.length + 3) return;
+  // The twelve clients of the load follow those that sent `init`. Later ones test whether the node recovers.
+  if (is('silent') && Number(client.slice(1)) <= nodes.length + 12) return;
   if (is('amnesia') && body.type === 'read')
     return reply(client, body.msg_id, { type: 'error', code: 20, text: 'no such key' });
   if (is('echo')) return reply(client, body.msg_id, { type: 'error', code: 10, text: 'only echo' });
