@@ -138,7 +138,9 @@ async function runOne(given: SimArguments, seed: number): Promise<number> {
   if (isLive) await report(given, run, explain);
   else await watchAgain(given, options, run.outcome, observers, explain);
   followUp(given, options, run.outcome, explain);
-  const conclusion = conclude(run.outcome.judgements, { scope: 'in this run', gaps: listGaps(run.outcome) });
+  const gaps = listGaps(run.outcome);
+  if (given.seed === undefined) gaps.push('other seeds, which choose other faults (add --test-count 100)');
+  const conclusion = conclude(run.outcome.judgements, { scope: 'in this run', gaps });
   if (run.outcome.failure === null) printConclusion(given, conclusion);
   await observers?.linger(process);
   await observers?.close();
@@ -239,7 +241,7 @@ function explainRun(given: SimArguments, options: SimulationOptions, failure: st
   if (shrinks)
     printDetail(
       given,
-      `\n${fitSentence(`Seed ${options.seed} FAILED: ${failure.replace(/^FAILED: /, '')}`)}`,
+      `\n${fitSentence(`Seed ${options.seed} FAILED (before shrinking): ${failure.replace(/^FAILED: /, '')}`)}`,
     );
   const progress = new ProgressLine();
   const onProgress = (describe: () => string) => json || quiet || progress.show(describe);

@@ -36,6 +36,25 @@ export function withoutRead() {
   return protocol({ workload: 'broadcast', node });
 }
 
+/** Sends `finished`, but handles `done`. */
+export function misspelt() {
+  const on = {
+    echo: { actions: send('n1', { type: 'work.begin' }) },
+    'work.*': [
+      {
+        guard: ({ event }) => event.type === 'work.begin',
+        actions: [send('n1', { type: 'work.end' }), send('n1', { type: 'finished' })],
+      },
+    ],
+    done: {},
+  };
+  return protocol({
+    workload: 'echo',
+    node: createMachine({ on }),
+    requests: [['n1', { type: 'echo', echo: 1 }]],
+  });
+}
+
 /** n2 fails long after the restart of another node. */
 export function failingAfterRestart() {
   const fail = () => {

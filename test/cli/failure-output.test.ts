@@ -94,7 +94,9 @@ describe('a failed simulation', () => {
   it('drops the faults that do not matter, after it has printed the verdict', async () => {
     const options = '--moves 100:kill:n1,200:start:n1 --rate 1';
     const text = await simulate('withoutRead()', options);
-    expect(text).toMatch(/\nSeed 1 FAILED: .*\n\nThe steps that led there \(shrunk from/);
+    expect(text).toMatch(
+      /\nSeed 1 FAILED \(before shrinking\): .*\n\nThe steps that led there \(shrunk from/,
+    );
     expect(text).not.toContain('n1  crashes');
     expect(await simulate('withoutRead()', `${options} --no-shrink`)).toMatch(
       /0\.100 s {2}n1 {2}crashes.*replay: .* --no-shrink/s,
@@ -124,6 +126,20 @@ describe('a failed simulation', () => {
   });
 });
 
+it('sim and check name a misspelt message, and do not blame the network', async () => {
+  const simulated = await simulate('misspelt()');
+  const { stdout: checked } = await runCommand(checkCommand, ['./misspelt-.mjs'], folder);
+  for (const text of [simulated, checked]) {
+    expect(text.match(/^No state .*/gm)).toEqual(['No state of its receiver handles "finished".']);
+    expect(text).not.toContain('lossy: false');
+  }
+});
+
+it('a run of a random seed says how to try more', async () => {
+  const { stdout } = await runCommand(simCommand, '-w echo --time-limit 0.2 --nemesis none'.split(' '));
+  expect(stdout).toContain('add --test-count 100');
+});
+
 describe('a store that forgets a reply', () => {
   async function forget(type: string, rate: number) {
     const log = vi.spyOn(console, 'info').mockImplementation(() => {});
@@ -138,7 +154,7 @@ describe('a store that forgets a reply', () => {
     ['the recovery', 0, 'did not reply'],
   ])('has two steps, and their log lines, if %s meets the bug', async (_, rate, problem) => {
     const { text, steps, logs } = await forget('cas_ok', rate);
-    expect(text).toContain(`Seed 1 FAILED: n1 ${problem}`);
+    expect(text).toContain(`Seed 1 FAILED (before shrinking): n1 ${problem}`);
     expect(steps.map(([, , type]) => type)).toEqual(['write', 'cas']);
     expect(logs).toEqual(steps.map(([, time, type]) => `[${time} n1] got ${type}`));
     expect(text).toMatch(/^reply\(\) at charts.mjs:\d+.* never ran/m);

@@ -10,6 +10,7 @@ import {
   describeMessage,
   describeNode,
   describeTimer,
+  describeUnhandled,
   type Effects,
   listMissingReenters,
   type Snapshots,
@@ -75,7 +76,7 @@ export function describeRun(run: RecordedRun, untilMs: number): RunDescription {
   return {
     rows,
     states: describer.describeEnd(healed >= 0 && !Number.isFinite(untilMs)),
-    notes: listMissingReenters(describer.effects),
+    notes: [...new Set(describer.unhandled), ...listMissingReenters(describer.effects)],
   };
 }
 
@@ -112,6 +113,7 @@ function listOutages({ cluster }: RecordedRun, healedMs: number, untilMs: number
 
 class Describer {
   readonly effects: (Effects & Taken)[] = [];
+  readonly unhandled: string[] = [];
   readonly #run: RecordedRun;
   readonly #snapshots = new Map<string, Map<string, AnyMachineSnapshot>>();
   readonly #down = new Set<string>();
@@ -129,6 +131,10 @@ class Describer {
     if (text === null) return [];
     const step = { ...createStep(this.#labelOf(event.actor), text, effects), timeMs: event.timeMs };
     if (event.type === 'step' && event.step === null) return [{ ...step, changes: ['FAILS'] }];
+    if (step.isIgnored && event.message !== undefined)
+      this.unhandled.push(
+        ...describeUnhandled(event.message.body, this.#snapshots.get(event.actor) ?? NOTHING),
+      );
     if (event.type !== 'service') return [step];
     const stale =
       event.missed === undefined ? '' : ` (STALE: the latest value is ${valueText(event.missed)})`;

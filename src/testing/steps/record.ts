@@ -154,6 +154,18 @@ export function listMissingReenters(steps: Iterable<Taken>): string[] {
   return [...notes];
 }
 
+/**
+ * Names an ignored message for which the chart has no transition in any state, as after a misspelling.
+ * @returns nothing for a reply, which needs no handler
+ */
+export function describeUnhandled({ type, in_reply_to }: Body, snapshots: Snapshots): string[] {
+  const descriptors: readonly string[] = snapshots.get(ROOT)?.machine.events ?? ['*'];
+  const isHandled = descriptors.some(
+    (one) => one === type || (one.endsWith('*') && `${type}.`.startsWith(one.slice(0, -1))),
+  );
+  return isHandled || in_reply_to !== undefined ? [] : [`No state of its receiver handles "${type}".`];
+}
+
 function nameOf({ path }: AnyStateNode): string {
   return path.join('.') || 'root';
 }

@@ -19,6 +19,7 @@ import {
   describeNode,
   describeSends,
   describeTimer,
+  describeUnhandled,
   listMissingReenters,
   type Step,
 } from '../../steps/record.ts';
@@ -71,11 +72,18 @@ export function formatRun(
   for (const stage of stages) rows.push({ text: stage.text }, ...steps.splice(0, stage.steps));
   if (miss !== null) rows.push(...describeMiss(model, found, miss, undelivered));
   const reactions = [...history.flatMap(({ reaction }) => reaction ?? []), ...(miss?.steps ?? [])];
+  const unhandled = new Set(
+    reactions.flatMap(({ input, taken, before }) =>
+      input.type === 'message' && taken.length === 0 ? describeUnhandled(input.body, before.snapshots) : [],
+    ),
+  );
   const lacksRetry =
+    unhandled.size === 0 &&
     property === RECOVERY_RULE &&
     [...model.reactions.states.values()].every(({ timerEvents }) => timerEvents.size === 0);
   const notes = [
     explanation ?? '',
+    ...unhandled,
     ...listMissingReenters(reactions.map((one) => ({ ...one, after: one.after.snapshots }))),
     ...listDroppedActions(() => recordTrace(model, found, null, () => true)).map(fitSentence),
     lacksRetry && undelivered.some((one) => model.mayLose(one)) ? LOSS_HINT : '',
