@@ -32,6 +32,7 @@ export type { Observed as ObservedActor, ScenarioWorld } from '../server/testing
 export { startTestNode, type TestNode, type TestNodeOptions } from '../server/testing/test-node/index.ts';
 export {
   type CheckResult as HistoryResult,
+  type CounterResult,
   checkCounter,
   checkKafka,
   checkLinearizability,
@@ -41,13 +42,18 @@ export {
   checkTransactions,
   checkUniqueIds,
   type HistoryEvent,
+  type KafkaResult,
   type LinearizabilityOptions,
   type LinearizabilityResult,
+  type LostWritesOptions,
+  type LostWritesResult,
   parseHistory,
   type SessionsOptions,
   type SessionsResult,
+  type SetResult,
   type TransactionsOptions,
   type TransactionsResult,
+  type UniqueIdsResult,
 } from '../testing/histories/index.ts';
 export {
   assertOk,
@@ -65,10 +71,12 @@ export {
 } from '../testing/model-check/index.ts';
 export {
   Coverage,
+  type CoverageReport,
   coverageFaults,
   coverageTable,
   type FoundPath,
   type Model,
+  type Mutant,
   mutantsOf,
   objectionTo,
   type PartialModel,
@@ -79,6 +87,7 @@ export {
   takeWalk,
 } from '../testing/paths/index.ts';
 export {
+  type PendingCall,
   startTestCluster,
   type TestCluster,
   type TestClusterOptions,

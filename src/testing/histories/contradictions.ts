@@ -5,7 +5,7 @@ import type { LinearizabilityResult } from './linearizability.ts';
 import { type Circumstances, explainLosses } from './lost-writes.ts';
 import { operations, type RecordedOperation, sessionOf } from './operations.ts';
 import type { SessionsResult } from './sessions.ts';
-import { findWrongEnds, outcomesOf, type SurvivalOptions } from './survival.ts';
+import { findWrongEnds, type LostWritesOptions, outcomesOf } from './survival.ts';
 
 /** A small set of operations that together violate a guarantee, as shown in a report. */
 export type Contradiction = {
@@ -88,7 +88,10 @@ export function lossesIn(events: readonly HistoryEvent[], circumstances?: Circum
  *
  * @throws HistoryError when the events are not a valid history, or two writes have the same value
  */
-export function wrongEndsIn(events: readonly HistoryEvent[], mode: SurvivalOptions['mode']): Contradiction[] {
+export function wrongEndsIn(
+  events: readonly HistoryEvent[],
+  mode: LostWritesOptions['mode'],
+): Contradiction[] {
   const all = operations(events);
   return findWrongEnds(storeHistory(events), mode)
     .slice(0, MOST)

@@ -11,7 +11,7 @@ import { type Circumstances, explainLosses, type LossReason } from './lost-write
 import { describeFailedWrite } from './operations.ts';
 import type { Verdict } from './search.ts';
 
-export type SurvivalResult = {
+export type LostWritesResult = {
   /** illegal when a guarantee of the mode is violated; unknown when a key was not read at the end; otherwise ok. */
   readonly verdict: Verdict;
   /** The reason for the verdict, in one line. */
@@ -43,7 +43,7 @@ export type SurvivalViolation = {
   readonly text: string;
 };
 
-export type SurvivalOptions = {
+export type LostWritesOptions = {
   /**
    * The guarantee to check. `vv`: no write is lost, and no replaced value comes back. `lww`: the write with the
    * latest timestamp remains for each key; the other writes are only counted.
@@ -64,7 +64,10 @@ export type SurvivalOptions = {
  *
  * @throws HistoryError when the events are not a valid history, or two writes have the same value
  */
-export function checkLostWrites(events: readonly HistoryEvent[], options: SurvivalOptions): SurvivalResult {
+export function checkLostWrites(
+  events: readonly HistoryEvent[],
+  options: LostWritesOptions,
+): LostWritesResult {
   const { mode, maxShown = 20, circumstances } = options;
   const history = storeHistory(events);
   const unread = unreadKeys(history);
@@ -105,7 +108,7 @@ export function checkLostWrites(events: readonly HistoryEvent[], options: Surviv
 type WrongEnd = SurvivalViolation & { readonly invocations: readonly HistoryEvent[] };
 
 /** The violations that reads show, apart from lost writes. */
-export function findWrongEnds(history: StoreHistory, mode: SurvivalOptions['mode']): WrongEnd[] {
+export function findWrongEnds(history: StoreHistory, mode: LostWritesOptions['mode']): WrongEnd[] {
   return [...divergences(history.finals), ...unwrittenValues(history), ...wrongSurvivors(history, mode)];
 }
 
@@ -117,7 +120,7 @@ function unwrittenValues({ invented }: StoreHistory): WrongEnd[] {
   }));
 }
 
-function wrongSurvivors(history: StoreHistory, mode: SurvivalOptions['mode']): WrongEnd[] {
+function wrongSurvivors(history: StoreHistory, mode: LostWritesOptions['mode']): WrongEnd[] {
   const held = heldValues(history.finals);
   return mode === 'vv' ? resurrections(history, held) : [...outranked(history, held), ...vanished(history)];
 }

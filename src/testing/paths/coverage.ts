@@ -6,7 +6,7 @@ import { createRecorder, type Recorder } from './recorder.ts';
 import { isOwnChart, type PureStepper, stepperOf } from './stepper.ts';
 
 /** The coverage of a chart. A run is one sequence of events from the chart's start. */
-export type Report = {
+export type CoverageReport = {
   readonly chart: string;
   readonly runs: number;
   readonly steps: number;
@@ -66,7 +66,7 @@ export class Coverage<M extends AnyStateMachine> implements Driver<M> {
     };
   }
 
-  report(): Report {
+  report(): CoverageReport {
     const { machine, transitions: all } = this.#recorder;
     const states = statesOf(machine.root).filter(({ type }) => type !== 'history');
     const transitions = all.filter(({ transition }) => !isIdle(transition));

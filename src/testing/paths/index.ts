@@ -5,8 +5,8 @@
  * @module
  */
 
-export { Coverage } from './coverage.ts';
+export { Coverage, type CoverageReport } from './coverage.ts';
 export { driverOf, type Model, type ObservedStep, type PartialModel, type Reference } from './model.ts';
-export { MUTANT_KINDS, type MutantKind, mutantsOf, objectionTo } from './mutants.ts';
+export { MUTANT_KINDS, type Mutant, type MutantKind, mutantsOf, objectionTo } from './mutants.ts';
 export { type FoundPath, type Path, type Paths, pathsOf, takePath, takeWalk } from './paths.ts';
 export { coverageFaults, coverageTable, type Reasons, type Row, uncovered } from './report.ts';

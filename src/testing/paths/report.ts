@@ -1,11 +1,11 @@
-import type { Report } from './coverage.ts';
+import type { CoverageReport } from './coverage.ts';
 
 /** Accepted gaps in coverage, each with its reason. */
 export type Reasons = { readonly [what: string]: string };
 
 /** One chart's row in `coverageTable`. */
 export type Row = {
-  readonly report: Report;
+  readonly report: CoverageReport;
   readonly paths: number;
   readonly walks: number;
   /** The accepted uncovered parts, as in `coverageFaults`. */
@@ -13,7 +13,7 @@ export type Row = {
 };
 
 /** Describes all uncovered parts of a chart. */
-export function uncovered({ unentered, untaken, oneSided }: Report): string[] {
+export function uncovered({ unentered, untaken, oneSided }: CoverageReport): string[] {
   return [
     ...unentered.map((name) => `never entered: ${name}`),
     ...untaken.map((name) => `never taken: ${name}`),
@@ -26,7 +26,7 @@ export function uncovered({ unentered, untaken, oneSided }: Report): string[] {
  *
  * @param reasons the reasons, by the texts that `uncovered` returns
  */
-export function coverageFaults(report: Report, reasons: Reasons = {}): string[] {
+export function coverageFaults(report: CoverageReport, reasons: Reasons = {}): string[] {
   return compareWithReasons(uncovered(report), reasons);
 }
 

@@ -35,6 +35,7 @@ const offsets: FieldRule = (value) =>
     ? undefined
     : 'an object of keys, each with an integer';
 
+/** Maelstrom assigns keys in 1 of 64 operations. Then most polls of a short run ask for nothing. */
 const MIX = { send: 47, poll: 47, assign: 6 };
 
 /** Maelstrom's `kafka`. */
@@ -56,7 +57,6 @@ export const kafka: ProtocolWorkload = {
   needs: 'majority',
   settles: true,
   settings: ['maxWritesPerKey'],
-  // Maelstrom assigns keys in 1 of 64 operations. Then most polls of a short run ask for nothing.
   clients: (options) => new KafkaClients(options),
   toOperations({ request: { type: f, key, msg, keys, offsets } }, history) {
     if (f === 'poll' || f === 'commit_offsets') return [{ f, value: offsets }];

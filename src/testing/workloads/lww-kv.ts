@@ -8,8 +8,8 @@ import { isFields } from '../../wire/values.ts';
 import {
   checkLostWrites,
   type HistoryEvent,
+  type LostWritesResult,
   lossesIn,
-  type SurvivalResult,
   wrongEndsIn,
 } from '../histories/index.ts';
 import { canonicalJson } from '../histories/json.ts';
@@ -403,7 +403,7 @@ function survivalVerdict(
 
 const SHOWN_LOSSES = 3;
 
-function headlineOf({ verdict, reason, acknowledged, lost }: SurvivalResult, mode: Mode): Headline {
+function headlineOf({ verdict, reason, acknowledged, lost }: LostWritesResult, mode: Mode): Headline {
   const [some, part] =
     lost === 0 ? ['none', ''] : [formatNumber(lost), ` (${formatShare(lost / acknowledged)})`];
   const text = `${mode} lost ${some} of ${formatNumber(acknowledged)} acknowledged writes${part}`;
@@ -414,7 +414,7 @@ function headlineOf({ verdict, reason, acknowledged, lost }: SurvivalResult, mod
     : { kind: 'good', mark: 'NOTHING LOST', text };
 }
 
-function figuresOf({ acknowledged, held, covered, lost, lostTo, converged }: SurvivalResult): Figure[] {
+function figuresOf({ acknowledged, held, covered, lost, lostTo, converged }: LostWritesResult): Figure[] {
   return [
     ['acknowledged writes', formatNumber(acknowledged)],
     ['  still there at the end', formatNumber(held)],
@@ -428,6 +428,6 @@ function figuresOf({ acknowledged, held, covered, lost, lostTo, converged }: Sur
 }
 
 /** What became of the acknowledged writes; undefined for a verdict of another workload. */
-export function survivalOf({ details }: HistoryVerdict): SurvivalResult | undefined {
-  return details.survival as SurvivalResult | undefined;
+export function survivalOf({ details }: HistoryVerdict): LostWritesResult | undefined {
+  return details.survival as LostWritesResult | undefined;
 }

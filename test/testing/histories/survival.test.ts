@@ -3,7 +3,7 @@ import {
   checkLostWrites,
   type HistoryEvent,
   type Json,
-  type SurvivalResult,
+  type LostWritesResult,
 } from '../../../src/testing/histories/index.ts';
 
 /** Records the history of a conflict store. Each operation ends before the next one begins. */
@@ -58,8 +58,8 @@ class Story {
   }
 }
 
-const vv = (story: Story): SurvivalResult => checkLostWrites(story.events, { mode: 'vv' });
-const lww = (story: Story): SurvivalResult => checkLostWrites(story.events, { mode: 'lww' });
+const vv = (story: Story): LostWritesResult => checkLostWrites(story.events, { mode: 'vv' });
+const lww = (story: Story): LostWritesResult => checkLostWrites(story.events, { mode: 'lww' });
 
 describe('an acknowledged write is accounted for if it is', () => {
   it('still stored, also beside concurrent ones', () => {

@@ -1,6 +1,10 @@
 import { fileURLToPath } from 'node:url';
 import { describe, expect, test } from 'vitest';
-import { checkLostWrites, parseHistory, type SurvivalResult } from '../../../src/testing/histories/index.ts';
+import {
+  checkLostWrites,
+  type LostWritesResult,
+  parseHistory,
+} from '../../../src/testing/histories/index.ts';
 import type { RunResults } from '../../../src/testing/processes/results.ts';
 import { SOAK } from '../../support/more.ts';
 import { faultsIn, injectedFaults } from './faults-in.ts';
@@ -19,7 +23,7 @@ function tested(fault: string | null, args: readonly string[] = []): Promise<Ran
 const refuted = (fault: string, args: readonly string[]) =>
   caught((seconds) => tested(fault, [...args, ...TWO_NODES, '--time-limit', String(seconds)]));
 
-const survivalOf = (results: RunResults | undefined) => results?.survival as SurvivalResult;
+const survivalOf = (results: RunResults | undefined) => results?.survival as LostWritesResult;
 
 /** All at once and one by one, to test the durability of unreplicated writes. */
 const KILLED = [

@@ -3,7 +3,7 @@ import { simCommand } from '../../../src/cli/sim.ts';
 import { AheadOfClock } from '../../../src/replica/gossip/ahead-of-clock.ts';
 import { TokenWaits } from '../../../src/replica/gossip/token-waits.ts';
 import { readNemesis } from '../../../src/testing/faults/grammar.ts';
-import type { SurvivalResult } from '../../../src/testing/histories/index.ts';
+import type { LostWritesResult } from '../../../src/testing/histories/index.ts';
 import { simulateConflictStore } from '../../../src/testing/simulator/conflict-store-run.ts';
 import {
   drawOptions,
@@ -29,7 +29,7 @@ describe('the conflict store under every fault', () => {
       last = record;
       return true;
     });
-    const { lost } = verdict.details.survival as SurvivalResult;
+    const { lost } = verdict.details.survival as LostWritesResult;
     expect(lost).toBeGreaterThan(0);
     expect(last).toMatchObject({ kind: 'verdict', verdict: 'ok', lostWrites: lost });
   });
@@ -47,7 +47,7 @@ describe('the conflict store under every fault', () => {
         const { failure, options, stats, verdict } = simulateConflictStore(drawn(seed));
         expect(failure, replayCommand(options)).toBeNull();
         const { mode } = options;
-        const survival = verdict.details.survival as SurvivalResult;
+        const survival = verdict.details.survival as LostWritesResult;
         lost[mode] += survival.lost;
         for (const fault of Object.keys(stats.faults)) met.add(fault);
         if (stats.mostSiblings > 2) met.add('conflicts');
