@@ -192,11 +192,13 @@ describe.concurrent('a faulty cluster', () => {
 test('a write without a reply has an unknown outcome, and its client continues as a new process', async () => {
   const args = ['--time-limit', '1.2', '--concurrency', '12', ...ONE_NODE];
   const { code, history, results, text } = await tested('silent', args);
-  const lost = operations(history).filter(
-    ({ f, completion }) => f !== 'read' && completion?.error === 'no reply',
+  const lost = operations(history).filter(({ f, outcome, completion }) =>
+    f === 'write' ? outcome !== 'ok' : f === 'cas' && completion?.error === 'no reply',
   );
   expect(lost.length).toBeGreaterThanOrEqual(3);
-  expect(lost.every(({ outcome }) => outcome === 'info')).toBe(true);
+  expect(
+    lost.every(({ outcome, completion }) => outcome === 'info' && completion?.error === 'no reply'),
+  ).toBe(true);
   expect(new Set(lost.map(({ process }) => process)).size).toBe(lost.length);
   expect(results.operations.all.info).toBe(lost.length);
   // The reads at the end are linearizable, but a run that served nothing proves nothing.

@@ -1,5 +1,6 @@
 import { group } from 'd3-array';
 import type { AnyMachineSnapshot, AnyStateNode, AnyTransitionDefinition, StateValue } from 'xstate';
+import { hasTransitionFor } from '../../maelstrom/protocol/definition.ts';
 import { isClient, ROOT } from '../../maelstrom/protocol/node-actor.ts';
 import { eventText } from '../../runtime/introspection/labels.ts';
 import { counted } from '../../util/format.ts';
@@ -159,10 +160,8 @@ export function listMissingReenters(steps: Iterable<Taken>): string[] {
  * @returns nothing for a reply, which needs no handler
  */
 export function describeUnhandled({ type, in_reply_to }: Body, snapshots: Snapshots): string[] {
-  const descriptors: readonly string[] = snapshots.get(ROOT)?.machine.events ?? ['*'];
-  const isHandled = descriptors.some(
-    (one) => one === type || (one.endsWith('*') && `${type}.`.startsWith(one.slice(0, -1))),
-  );
+  const machine = snapshots.get(ROOT)?.machine;
+  const isHandled = machine === undefined || hasTransitionFor(machine, type);
   return isHandled || in_reply_to !== undefined ? [] : [`No state of its receiver handles "${type}".`];
 }
 

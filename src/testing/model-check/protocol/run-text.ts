@@ -73,8 +73,10 @@ export function formatRun(
   if (miss !== null) rows.push(...describeMiss(model, found, miss, undelivered));
   const reactions = [...history.flatMap(({ reaction }) => reaction ?? []), ...(miss?.steps ?? [])];
   const unhandled = new Set(
-    reactions.flatMap(({ input, taken, before }) =>
-      input.type === 'message' && taken.length === 0 ? describeUnhandled(input.body, before.snapshots) : [],
+    reactions.flatMap(({ input, taken, sent, before }) =>
+      input.type === 'message' && taken.length + sent.length === 0
+        ? describeUnhandled(input.body, before.snapshots)
+        : [],
     ),
   );
   const lacksRetry =
