@@ -1,4 +1,4 @@
-import { assign, createMachine } from 'xstate';
+import { assign, createMachine, enqueueActions } from 'xstate';
 
 /** A machine that uses a library with a global setting, as decimal.js has one. */
 
@@ -25,7 +25,8 @@ export const calculator = createMachine({
   context: {},
   on: {
     ROUND: { actions: assign(() => ({ result: (1 / 3).toFixed(digits), pid: process.pid })) },
-    HANG: { actions: () => withDigits(0, () => compute(Number.POSITIVE_INFINITY)) },
+    // XState sets a global flag during a plain action. If it stayed set, later tests in this process would get warnings.
+    HANG: { actions: enqueueActions(() => withDigits(0, () => compute(Number.POSITIVE_INFINITY))) },
     COMPUTE: { actions: ({ event }) => compute(event.cpuMs) },
   },
 });
