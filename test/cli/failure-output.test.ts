@@ -13,6 +13,7 @@ import { format } from 'node:util';
 import { afterAll, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { checkCommand } from '../../src/cli/check.ts';
 import { simCommand } from '../../src/cli/sim.ts';
+import { runTask } from '../../src/testing/simulator/task.ts';
 import { runCommand } from '../support/command.ts';
 
 const folder = mkdtempSync(join(tmpdir(), 'actorum-output-'));
@@ -133,6 +134,19 @@ it('sim and check name a misspelt message, and do not blame the network', async 
     expect(text.match(/^No state .*/gm)).toEqual(['No state of its receiver handles "finished".']);
     expect(text).not.toContain('lossy: false');
   }
+});
+
+it('the log lines of a run are printed if the simulator throws', () => {
+  const log = vi.spyOn(console, 'log').mockImplementation(() => {});
+  onTestFinished(() => log.mockRestore());
+  const run = () => {
+    // biome-ignore lint/suspicious/noConsole: stands for a log line of the user's chart
+    console.log('the last line');
+    throw new Error('planted');
+  };
+  const task = { options: { protocol: {} }, isStock: false, wanted: {}, shrinks: true };
+  expect(() => runTask(task as never, { create: () => ({ run }) as never })).toThrow('planted');
+  expect(log.mock.calls).toEqual([['the last line']]);
 });
 
 it('a run of a random seed says how to try more', async () => {
