@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { type AnyEventObject, createMachine, enqueueActions, raise } from 'xstate';
-import { always, protocol, reply } from '../../../src/maelstrom/protocol/index.ts';
+import { always, protocol, reply, send } from '../../../src/maelstrom/protocol/index.ts';
 import { readNemesis } from '../../../src/testing/faults/grammar.ts';
 import { check } from '../../../src/testing/model-check/check.ts';
 import { shrinkFailure } from '../../../src/testing/shrink/index.ts';
@@ -41,6 +41,7 @@ function chartOf<Data>(data: Data, types: readonly string[], serve: Serve<Data>,
 /** So little load that only the calls after it can find a bug. */
 const IDLE = { concurrency: 1, opsPerSecond: 0.01, seconds: 1, nemesis: [] };
 const CALM = { concurrency: 3, opsPerSecond: 20, seconds: 2, nemesis: [] };
+const RELIABLE = { lossy: false, duplicating: false };
 
 describe('a store', () => {
   const BRANCHES = ['new write', 'write', 'missing read', 'read', 'missing cas', 'wrong cas', 'cas'];
@@ -142,7 +143,67 @@ describe('a semaphore', () => {
     expect(check(semaphore(true))).toMatchObject({ property: null, complete: true });
     expect(findFailure(semaphore(true), 5, CALM)).toBeNull();
   });
+
+  it.each([
+    [1, RECOVERY_RULE],
+    [Number.POSITIVE_INFINITY, null],
+  ])('behind a forwarding server, with room for %s waiting requests, violates: %s', (room, property) => {
+    const serve: Serve<Data> = (data, event, respond, node) => {
+      if (node !== 'n1') return respond({ type: 'forward', request: event }, { type: '', src: 'n1' });
+      const request = event.request ?? event;
+      if (request.type === 'give') {
+        data.permits += 1;
+        respond({ type: 'give_ok' }, request);
+      } else data.waiting = [...data.waiting, request].slice(-room);
+      if (data.permits === 0 || data.waiting.length === 0) return;
+      data.permits -= 1;
+      respond({ type: 'take_ok' }, data.waiting.shift());
+    };
+    const [give, take] = operations;
+    const forwarding = protocol({
+      node: chartOf<Data>({ permits: 0, waiting: [] }, ['give', 'take', 'forward'], serve),
+      network: RELIABLE,
+      workload: { model: chart(false), operations },
+      requests: [
+        ['n2', take],
+        ['n2', take],
+        [
+          ['n1', give],
+          ['n1', give],
+        ],
+      ],
+    } as never);
+    expect(check(forwarding, { nodes: 2 }).property).toBe(property);
+  });
 });
+
+it.each(['its start', 'its first request'])(
+  'a node may ignore requests during a handshake at %s',
+  (moment) => {
+    const hello = send('n1', { type: 'hello' });
+    const node = createMachine({
+      entry: moment === 'its start' ? hello : [],
+      on: { hello: { actions: send(({ event }) => Object(event).src, { type: 'welcome' }) } },
+      initial: 'joining',
+      states: {
+        joining: { on: { print: { actions: moment === 'its start' ? [] : hello }, welcome: 'serving' } },
+        serving: { on: { print: { actions: reply({ type: 'print_ok' }) } } },
+      },
+    });
+    const print = { type: 'print' };
+    const joining = protocol({
+      node,
+      network: RELIABLE,
+      workload: { operations: [print] },
+      requests: [
+        ['n2', print],
+        ['n2', print],
+      ],
+      properties: [always('anything', () => true)],
+    });
+    expect(check(joining, { nodes: 2 }).verdict).toBe('holds');
+  },
+);
 
 describe('several servers whose requests have no key and never repeat', () => {
   const printer = (isServed: (job: number, node: string, received: number) => boolean) =>

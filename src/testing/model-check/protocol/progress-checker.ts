@@ -78,7 +78,9 @@ export class ProgressChecker {
   /** Whether a verdict has depended on the history, so that equal nodes with another history need their own run. */
   #needsHistory: boolean;
   /** What the steps of the nodes have shown so far. */
-  #ofNodes = { hasMessages: false, hasTimers: false };
+  #ofNodes = { hasMessages: false, hasTimers: false, sendsAtStart: false };
+  /** Whether all requests have a reply in some state. Otherwise a first request may only start an election. */
+  #canReplyToAll = false;
   /** Whether a client sends a request that is not the workload's, such as a reconfiguration. */
   readonly #hasExtraRequests: boolean;
   #spent = 0;
@@ -123,6 +125,11 @@ export class ProgressChecker {
    * @param isLast whether the search will add no further states
    */
   findMiss(search: ProtocolSearch, isLast: boolean): SearchPath | null {
+    const { scriptedCalls } = this.#workloadChecker;
+    this.#canReplyToAll ||= search.states.some(({ shared }) => {
+      const { calls } = shared.history;
+      return calls.length >= scriptedCalls.length && calls.every(({ reply }) => reply !== null);
+    });
     const { spent } = this.#budget;
     const allowance = Math.max(
       ALLOWANCE.share * spent + (isLast ? ALLOWANCE.atEnd : 0),
@@ -180,10 +187,11 @@ export class ProgressChecker {
 
   #probe(locals: readonly Local[], shared: Shared, outage: readonly string[]): MissedGoal | null {
     const run = new FaultFreeRun(this.#model, NO_GOAL, locals, shared.history, outage);
-    const { hasMessages, hasTimers } = this.#readNodes();
+    const { hasMessages, hasTimers, sendsAtStart } = this.#readNodes();
+    const mayNeedHandshake = hasMessages && (sendsAtStart || !this.#canReplyToAll);
     const probed = this.#workloadChecker.probe(run, {
       clients: this.#createClients(),
-      servesAtOnce: !hasMessages && !hasTimers && !this.#hasExtraRequests,
+      servesAtOnce: !mayNeedHandshake && !hasTimers && !this.#hasExtraRequests,
       mayHaveLostReply: (client) => outage.length > 0 || this.#mayHaveLostReply(client, locals, shared),
     });
     const check = new ProgressCheck(probed);

@@ -96,8 +96,8 @@ export class Reactions {
   readonly states = new Map<string, ProcessState>();
   readonly messages = new Map<string, InternedMessage>();
   readonly choices = new Choices<Reaction>();
-  /** Whether a node has sent a message to another one in some step, and whether a node has started a timer. */
-  readonly ofNodes = { hasMessages: false, hasTimers: false };
+  /** Whether some node has sent a message to another one, has started a timer, and has sent anything at its start. */
+  readonly ofNodes = { hasMessages: false, hasTimers: false, sendsAtStart: false };
   /** The outcomes of the steps that make choices. */
   readonly #outcomes = new Map<Decision, readonly Reaction[]>();
   readonly #serial = ++checkCount;
@@ -286,6 +286,7 @@ export class Reactions {
     if (before.process < nodes.length) {
       this.ofNodes.hasMessages ||= sent.some(({ src, dest }) => dest !== src && nodes.includes(dest));
       this.ofNodes.hasTimers ||= timers.size > 0;
+      this.ofNodes.sendsAtStart ||= input === START && sent.length > 0;
     }
     if (after !== before && (after.origin === null || after.depth > before.depth + 1)) {
       after.origin = reaction;
