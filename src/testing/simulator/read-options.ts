@@ -1,3 +1,4 @@
+import type { AnyStateNode } from 'xstate';
 import { MODES } from '../../../machines/conflict-store/operations.ts';
 import { hasLog, isKeyValue, WORKLOADS } from '../../../machines/workloads.ts';
 import type { ProtocolDefinition } from '../../maelstrom/protocol/definition.ts';
@@ -121,9 +122,14 @@ export function summarizeProtocol(protocol: ProtocolDefinition): SimulatedProtoc
     roles: roles.map(({ name, count, failures }) => ({ name, count, failures })),
     ...(safetyOnly && { safetyOnly }),
     ...(protocol.client !== null && { hasClientChart: true }),
+    ...(!roles.some(({ node }) => hasTimeout(node.root)) && { lacksTimeouts: true }),
     mode: defaultModeOf(protocol),
     nodes: countNodes(protocol),
   };
+}
+
+function hasTimeout({ after, states }: AnyStateNode): boolean {
+  return after.length > 0 || Object.values(states).some(hasTimeout);
 }
 
 function refuseOthers(name: string, only: readonly string[], workload: string | undefined): void {
