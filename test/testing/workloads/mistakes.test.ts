@@ -205,6 +205,48 @@ it.each(['its start', 'its first request'])(
   },
 );
 
+it.each(['n2', 'n3'])('a follower may ignore requests through %s until it knows the leader', (entry) => {
+  const serve: Serve<{ hasLeader: boolean }> = (data, event, respond, node) => {
+    const request = event.request ?? event;
+    if (event.type === 'announce') data.hasLeader = true;
+    else if (node === 'n3') respond({ type: 'forward', request }, { type: '', src: 'n2' });
+    else if (node === 'n1' || data.hasLeader) respond({ type: 'print_ok' }, request);
+    if (node === 'n1') respond({ type: 'announce' }, { type: '', src: 'n2' });
+  };
+  const announcing = protocol({
+    node: chartOf({ hasLeader: false }, ['print', 'forward', 'announce'], serve),
+    network: RELIABLE,
+    workload: { operations: [{ type: 'print' }] },
+    requests: ['n1', entry].map((node) => [node, { type: 'print' }] as const),
+    properties: [always('anything', () => true)],
+  });
+  expect(check(announcing).verdict).toBe('holds');
+});
+
+it.each([1, Number.POSITIVE_INFINITY])(
+  'a default campaign tests a proxy with room for %s requests',
+  (room) => {
+    const serve: Serve<{ open: string[] }> = (data, event, respond) => {
+      const request = event.request ?? event;
+      const id = `${request.src} ${request.msg_id}`;
+      if (event.type === 'print') {
+        data.open = [...data.open, id].slice(-room);
+        respond({ type: 'forward', request }, { type: '', src: 'n1' });
+      } else if (event.type === 'forward') respond({ type: 'done', request });
+      else if (data.open.includes(id)) {
+        data.open = data.open.filter((other) => other !== id);
+        respond({ type: 'print_ok' }, request);
+      }
+    };
+    const proxy = protocol({
+      node: chartOf({ open: [] }, ['print', 'forward', 'done'], serve),
+      workload: { operations: [{ type: 'print' }] },
+      properties: [always('anything', () => true)],
+    });
+    expect(findFailure(proxy, 10)).toEqual(room === 1 ? expect.stringContaining('never replied') : null);
+  },
+);
+
 describe('several servers whose requests have no key and never repeat', () => {
   const printer = (isServed: (job: number, node: string, received: number) => boolean) =>
     protocol({

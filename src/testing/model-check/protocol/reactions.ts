@@ -15,6 +15,7 @@ import {
   type Input,
   type InternedMessage,
   type InternedOperation,
+  isDefaultClient,
   NEW_NODE,
   NO_TIMER_EVENTS,
   nameOfProcess,
@@ -96,8 +97,13 @@ export class Reactions {
   readonly states = new Map<string, ProcessState>();
   readonly messages = new Map<string, InternedMessage>();
   readonly choices = new Choices<Reaction>();
-  /** Whether some node has sent a message to another one, has started a timer, and has sent anything at its start. */
-  readonly ofNodes = { hasMessages: false, hasTimers: false, sendsAtStart: false };
+  /**
+   * Whether some node has sent a message to another one, and has started a timer. A node may be unready if it sends
+   * anything at its start, or ignores a request, also a forwarded one.
+   */
+  readonly ofNodes = { hasMessages: false, hasTimers: false, mayBeUnready: false };
+  /** The messages that nodes have sent on receiving a request. */
+  readonly #forwarded = new Set<Input>();
   /** The outcomes of the steps that make choices. */
   readonly #outcomes = new Map<Decision, readonly Reaction[]>();
   readonly #serial = ++checkCount;
@@ -286,7 +292,11 @@ export class Reactions {
     if (before.process < nodes.length) {
       this.ofNodes.hasMessages ||= sent.some(({ src, dest }) => dest !== src && nodes.includes(dest));
       this.ofNodes.hasTimers ||= timers.size > 0;
-      this.ofNodes.sendsAtStart ||= input === START && sent.length > 0;
+      const isRequest = input.type === 'message' && isDefaultClient(this.cluster, input.src);
+      if (isRequest) for (const message of sent) this.#forwarded.add(message);
+      const isIgnored = after === before && sent.length === 0;
+      this.ofNodes.mayBeUnready ||=
+        input === START ? sent.length > 0 : isIgnored && (isRequest || this.#forwarded.has(input));
     }
     if (after !== before && (after.origin === null || after.depth > before.depth + 1)) {
       after.origin = reaction;
