@@ -27,12 +27,12 @@ export type StoryEvent = {
   readonly node: string;
   /** The time on the node's clock, in milliseconds from the start of the script. */
   readonly clockMs: number;
-  readonly happening: Happening;
+  readonly action: StoryAction;
   /** The versions that the replica shows after the event. */
   readonly versions: readonly StampedVersion[];
 };
 
-export type Happening =
+export type StoryAction =
   | {
       readonly type: 'write' | 'delete';
       readonly client: string;
@@ -211,7 +211,7 @@ class ScriptRunner {
     });
   }
 
-  #note(name: string, happening: Happening): void {
+  #note(name: string, action: StoryAction): void {
     const node = this.#node(name);
     const state = node.replica.state();
     if (node.view === undefined || node.view.state !== state) {
@@ -219,7 +219,7 @@ class ScriptRunner {
     }
     const { versions } = node.view;
     const [atMs, clockMs] = [this.#nowMs, this.#nowMs + node.skewMs];
-    this.#events.push({ atMs, node: name, clockMs, happening, versions });
+    this.#events.push({ atMs, node: name, clockMs, action, versions });
   }
 
   #emptyReplica(node: string, incarnation: number): Replica {

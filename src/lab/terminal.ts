@@ -57,9 +57,9 @@ function outcomeText({ strategy, outcome, summary }: StrategyVerdict, { stories 
   const words = WORDS[outcome];
   if (story === undefined || words === undefined) return summary;
   const lost = new Set(listDroppedWrites(story).map(({ id }) => id));
-  const clients = story.events.flatMap(({ happening }) =>
-    happening.type === 'ack' && lost.has(happening.id)
-      ? [`${happening.client.replace(/^./, (letter) => letter.toUpperCase())}'s`]
+  const clients = story.events.flatMap(({ action }) =>
+    action.type === 'ack' && lost.has(action.id)
+      ? [`${action.client.replace(/^./, (letter) => letter.toUpperCase())}'s`]
       : [],
   );
   return words([...new Set(clients)].join(' and '), lost.size);

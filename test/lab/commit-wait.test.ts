@@ -16,9 +16,9 @@ function settings(uncertaintyMs: number) {
 
 function timestamps({ events }: Story): ReadonlyMap<string, number> {
   return new Map(
-    events.flatMap(({ happening }) =>
-      happening.type === 'write' || happening.type === 'delete'
-        ? [[happening.id, happening.timestampMs ?? Number.NaN] as const]
+    events.flatMap(({ action }) =>
+      action.type === 'write' || action.type === 'delete'
+        ? [[action.id, action.timestampMs ?? Number.NaN] as const]
         : [],
     ),
   );
@@ -80,10 +80,10 @@ describe('commit-wait, compared with the true time', () => {
     fc.assert(
       fc.property(histories, uncertainty, (script, ms) => {
         const acked = new Set<string>();
-        for (const { happening, versions } of tell(script, commitWaitStrategy, settings(ms)).events) {
-          if (happening.type === 'ack') acked.add(happening.id);
+        for (const { action, versions } of tell(script, commitWaitStrategy, settings(ms)).events) {
+          if (action.type === 'ack') acked.add(action.id);
           for (const { id } of versions) {
-            expect(acked.has(id) || (happening.type === 'ack' && happening.id === id)).toBe(true);
+            expect(acked.has(id) || (action.type === 'ack' && action.id === id)).toBe(true);
           }
         }
       }),

@@ -70,8 +70,8 @@ describe('in random histories', () => {
           const steps = script.steps.filter((step) => step.type !== 'write' || !step.deletes);
           const { story } = outcome(name, { ...script, steps, skewMs: { n1, n2, n3 } });
           expect(story.anomalies.lost.filter(({ toItsPast }) => toItsPast)).toEqual([]);
-          for (const { happening, versions } of story.events) {
-            if (happening.type === 'write') expect(versions.map(({ id }) => id)).toEqual([happening.id]);
+          for (const { action, versions } of story.events) {
+            if (action.type === 'write') expect(versions.map(({ id }) => id)).toEqual([action.id]);
           }
         }),
         { seed: 16, numRuns: 60 * MORE },

@@ -73,16 +73,16 @@ export function leftBy({ events }: Story): string[] {
 export function pastsOf(events: Story['events']): ReadonlyMap<string, ReadonlySet<string>> {
   const seen = new Map<string, Set<string>>();
   const direct = new Map<string, readonly string[]>();
-  for (const { happening, versions } of events) {
-    if (happening.type === 'read') {
-      const known = seen.get(happening.client) ?? new Set();
+  for (const { action, versions } of events) {
+    if (action.type === 'read') {
+      const known = seen.get(action.client) ?? new Set();
       for (const { id } of versions) known.add(id);
-      seen.set(happening.client, known);
+      seen.set(action.client, known);
     }
-    if (happening.type === 'write' || happening.type === 'delete') {
-      const known = seen.get(happening.client) ?? new Set();
-      direct.set(happening.id, [...known]);
-      seen.set(happening.client, known.add(happening.id));
+    if (action.type === 'write' || action.type === 'delete') {
+      const known = seen.get(action.client) ?? new Set();
+      direct.set(action.id, [...known]);
+      seen.set(action.client, known.add(action.id));
     }
   }
   return new Map([...direct.keys()].map((id) => [id, reachable(direct, id)]));

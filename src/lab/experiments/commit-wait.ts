@@ -41,10 +41,10 @@ export function chainScript(nodes: number, errorMs: number, seed: number): Scrip
 export function inversionsIn({ events }: Story): number {
   let highest = Number.NEGATIVE_INFINITY;
   let inversions = 0;
-  for (const { happening } of events) {
-    if (happening.type !== 'write' || happening.timestampMs === null) continue;
-    if (happening.timestampMs <= highest) inversions += 1;
-    highest = Math.max(highest, happening.timestampMs);
+  for (const { action } of events) {
+    if (action.type !== 'write' || action.timestampMs === null) continue;
+    if (action.timestampMs <= highest) inversions += 1;
+    highest = Math.max(highest, action.timestampMs);
   }
   return inversions;
 }

@@ -117,10 +117,8 @@ export function verdictOf(story: Story, expected: Expected): StrategyVerdict {
     concurrent: `${ids} stays, concurrent with the delete`,
     refused: `refused; ${ids || 'nothing'} stays`,
   };
-  const refusals = events.flatMap(({ happening }) =>
-    happening.type === 'refused'
-      ? [`${happening.id} by ${happening.client}: refused: ${happening.reason}`]
-      : [],
+  const refusals = events.flatMap(({ action }) =>
+    action.type === 'refused' ? [`${action.id} by ${action.client}: refused: ${action.reason}`] : [],
   );
   const ends =
     outcome === 'diverged'
@@ -159,8 +157,8 @@ export function listDroppedWrites({ anomalies, writes, events }: Story): CausalL
 
 /** A line for each write whose vector is concurrent with that of a delete. */
 function describeConcurrentDeletes({ events }: Story): string[] {
-  const versions = events.flatMap(({ happening }) =>
-    'vector' in happening && happening.vector !== null ? [{ ...happening, vector: happening.vector }] : [],
+  const versions = events.flatMap(({ action }) =>
+    'vector' in action && action.vector !== null ? [{ ...action, vector: action.vector }] : [],
   );
   const deletes = versions.filter(({ type }) => type === 'delete');
   return deletes.flatMap((deletion) =>
@@ -176,7 +174,7 @@ function outcomeOf(story: Story): StrategyOutcome {
   if (anomalies.lost.some(({ toOlder, toItsPast }) => toOlder || toItsPast)) return 'lost';
   if (anomalies.lost.length > 0) return 'dropped';
   if (anomalies.falseSiblings.length > 0) return 'confused';
-  if (events.some(({ happening }) => happening.type === 'refused')) return 'refused';
+  if (events.some(({ action }) => action.type === 'refused')) return 'refused';
   if (describeConcurrentDeletes(story).length > 0) return 'concurrent';
   return Object.values(shown).some((versions) => versions.length > 1) ? 'siblings' : 'kept';
 }
@@ -191,12 +189,12 @@ function listed(versions: readonly StampedVersion[]): string {
 }
 
 function lossLines({ events }: Story, { id, survivors }: CausalLoss): string[] {
-  const lines = events.flatMap(({ atMs, clockMs, node, happening }) => {
+  const lines = events.flatMap(({ atMs, clockMs, node, action }) => {
     const clock = `at ${atMs} ms (clock of ${node}: ${clockMs} ms)`;
-    if (!('id' in happening) || happening.id !== id) return [];
-    return happening.type === 'write'
-      ? [`dropped write: ${id} by ${happening.client} at ${node}, ${clock}, stamp ${happening.stamp}`]
-      : [`its acknowledgement: write_ok to ${happening.client} ${clock}`];
+    if (!('id' in action) || action.id !== id) return [];
+    return action.type === 'write'
+      ? [`dropped write: ${id} by ${action.client} at ${node}, ${clock}, stamp ${action.stamp}`]
+      : [`its acknowledgement: write_ok to ${action.client} ${clock}`];
   });
   return [...lines, `what is there instead: ${survivors.join(', ') || 'nothing'}`];
 }

@@ -70,7 +70,7 @@ export const siblings: Experiment = {
       y: 'versions',
       points: told.flatMap(({ strategy, events }) =>
         events
-          .filter(({ happening }) => happening.type === 'write')
+          .filter(({ action }) => action.type === 'write')
           .map(({ versions }, i) => ({ series: strategy, x: i + 1, y: versions.length })),
       ),
     };

@@ -45,7 +45,7 @@ function replayCommand({ options, found }: LabResults): string {
 function lostWrite({ found, options }: LabResults): string {
   const { stories = [] } = found.find(({ experiment }) => experiment.name === 'skew-loss')?.finding ?? {};
   const [lost, kept] = ['wall', 'dotted'].map((name) => stories.find(({ strategy }) => strategy === name));
-  const [first, second] = lost?.events.filter(({ happening }) => happening.type === 'write') ?? [];
+  const [first, second] = lost?.events.filter(({ action }) => action.type === 'write') ?? [];
   if (lost?.anomalies.lost[0]?.id !== 'w2' || first === undefined || second === undefined) {
     return '<p class="lead">Which write survives when clocks are wrong, and what it costs to keep every write.</p>';
   }

@@ -26,7 +26,7 @@ export function drawStory(story: Story): Drawing {
  */
 function selectNodes({ script, events, shown }: Story): readonly string[] {
   const outcomeOf = (node: string) => shown[node]?.map(({ id }) => id).join(' ');
-  const local = events.filter(({ happening }) => !('message' in happening));
+  const local = events.filter(({ action }) => !('message' in action));
   const chosen = script.nodes.filter((node) => script.skewMs[node] || local.some((one) => one.node === node));
   for (const node of script.nodes.filter((other) => !chosen.includes(other))) {
     const isKnown = chosen.some((other) => outcomeOf(other) === outcomeOf(node));
@@ -40,38 +40,38 @@ function describeEvent(
   events: readonly StoryEvent[],
   lost: readonly string[],
 ): (LamportMessage | DiagramNote)[] {
-  const { happening, atMs, node, clockMs } = event;
-  const isLost = 'id' in happening && lost.includes(happening.id);
+  const { action, atMs, node, clockMs } = event;
+  const isLost = 'id' in action && lost.includes(action.id);
   const say = (words: string, kind: string) => note(atMs, node, words, isLost ? 'bad' : kind);
-  switch (happening.type) {
+  switch (action.type) {
     case 'write':
     case 'delete': {
-      const { client, type, id, stamp } = happening;
+      const { client, type, id, stamp } = action;
       return [
         say(`${client} ${type}s ${id}, clock ${clockMs} ms`, 'write'),
         { timeMs: atMs, words: `stamp ${stamp}`, attributes: { class: isLost ? 'bad' : 'write' } },
       ];
     }
     case 'ack':
-      return [say(`✓ ${happening.id} acknowledged${isLost ? ', but lost' : ''}`, 'good')];
+      return [say(`✓ ${action.id} acknowledged${isLost ? ', but lost' : ''}`, 'good')];
     case 'refused':
-      return [say(`${happening.id} refused`, 'bad')];
+      return [say(`${action.id} refused`, 'bad')];
     case 'read':
-      return [say(`${happening.client} reads ${listVersions(event)}`, 'plain')];
+      return [say(`${action.client} reads ${listVersions(event)}`, 'plain')];
     case 'clock':
-      return [say(`clock of ${node} jumps ${signed(happening.byMs)} ms`, 'fair')];
+      return [say(`clock of ${node} jumps ${signed(action.byMs)} ms`, 'fair')];
     case 'forget':
       return [say(`${node} forgets everything`, 'fair')];
     case 'send':
-      return describeMessage(event, happening.message, events);
+      return describeMessage(event, action.message, events);
     case 'receive':
-      return happening.refused === null ? [] : [say(`${node} refuses what ${happening.from} sent`, 'bad')];
+      return action.refused === null ? [] : [say(`${node} refuses what ${action.from} sent`, 'bad')];
   }
 }
 
 /** A replica sends its state. There is no arrow if its receiver has no lane. */
 function describeMessage(sent: StoryEvent, id: number, events: readonly StoryEvent[]): LamportMessage[] {
-  const received = events.find(({ happening }) => happening.type === 'receive' && happening.message === id);
+  const received = events.find(({ action }) => action.type === 'receive' && action.message === id);
   if (received === undefined) return [];
   return [
     {

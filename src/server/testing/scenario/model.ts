@@ -93,8 +93,8 @@ export function modelOf(scenario: Scenario): ScenarioModel {
       const found = (isOwn ? pendingIn(scenario, world, roleOf) : requests()).find(
         (one) => one.to === to && JSON.stringify(one.event) === text,
       );
-      const happening = found ?? (isOwn ? null : request(copy.names.get(to) ?? to, event));
-      const next = happening && after(scenario, world, happening);
+      const pending = found ?? (isOwn ? null : request(copy.names.get(to) ?? to, event));
+      const next = pending && after(scenario, world, pending);
       return next === null ? [] : [outcome(next)];
     },
     timeouts: (_cluster, world) => pendingIn(scenario, world, roleOf).map(({ to, event }) => ({ to, event })),

@@ -29,19 +29,19 @@ export type ProtocolStep = {
 };
 
 /** A step of the search or of a fault-free run. */
-export type Happening = Pick<LocalTransition, 'cause' | 'reaction' | 'choices'> & {
+export type TakenStep = Pick<LocalTransition, 'cause' | 'reaction' | 'choices'> & {
   readonly before: ProcessState;
 };
 
 /** The number of steps to show of a run that neither ends nor repeats. */
 const MAX_FAULT_FREE_STEPS = 24;
 
-export function happeningOf({ cause, reaction, choices, from }: LocalTransition): Happening {
+export function toTakenStep({ cause, reaction, choices, from }: LocalTransition): TakenStep {
   return { cause, reaction, choices, before: from.state };
 }
 
 /** The parts of a counterexample. A start is a step only if it has made a choice. */
-export function listHappenings({ run, miss }: Counterexample) {
+export function listTakenSteps({ run, miss }: Counterexample) {
   const starts = run.beginning.starts.filter(({ choices }) => choices.length > 0);
   const faultFree = (miss?.steps ?? []).map((reaction) => ({
     cause: reaction.input,
@@ -51,13 +51,13 @@ export function listHappenings({ run, miss }: Counterexample) {
   }));
   const end = miss?.loopStart ?? (miss?.steps.at(-1)?.error ? faultFree.length : MAX_FAULT_FREE_STEPS);
   return {
-    history: [...starts, ...run.transitions].map(happeningOf),
+    history: [...starts, ...run.transitions].map(toTakenStep),
     faultFree: faultFree.slice(0, end),
     loop: miss?.loopStart == null ? [] : faultFree.slice(end),
   };
 }
 
-export function toStep(model: ProtocolModel, { cause, choices: made, before }: Happening): ProtocolStep {
+export function toStep(model: ProtocolModel, { cause, choices: made, before }: TakenStep): ProtocolStep {
   if (cause.type === 'elapse') return { actor: 'clock', event: { type: 'actorum.elapse' } };
   const actor = nameOfProcess(model.reactions.cluster, before.process) ?? (cause as InternedMessage).dest;
   if (cause.type === 'loss') {
@@ -68,7 +68,7 @@ export function toStep(model: ProtocolModel, { cause, choices: made, before }: H
   return { actor, event: toEvent(cause), ...(choices.length > 0 && { choices }) };
 }
 
-function toEvent(cause: Exclude<Happening['cause'], { type: 'loss' }>): JsonEvent {
+function toEvent(cause: Exclude<TakenStep['cause'], { type: 'loss' }>): JsonEvent {
   if (cause.type === 'message') return { ...cause.body, src: cause.src };
   if (cause.type === 'operation')
     return { type: 'actorum.operation', node: cause.node, request: cause.request };
@@ -94,7 +94,7 @@ export function* followAll(
 }
 
 export function matches(model: ProtocolModel, transition: LocalTransition, step: ProtocolStep): boolean {
-  return hasSameHash(toStep(model, happeningOf(transition)), step);
+  return hasSameHash(toStep(model, toTakenStep(transition)), step);
 }
 
 /** Takes those of the steps that are possible when their turn comes, until a chart fails or the run leaves the constraint. */
@@ -131,7 +131,7 @@ export function shrink(
     follow(
       model,
       path.beginning,
-      transitions.map((one) => toStep(model, happeningOf(one))),
+      transitions.map((one) => toStep(model, toTakenStep(one))),
     );
   let run = retake(path.transitions);
   if (!fails(run))
@@ -193,15 +193,15 @@ export function recordTrace(
   sink: TraceSink,
 ): void {
   const { run, miss } = found;
-  const { faultFree, loop } = listHappenings(found);
+  const { faultFree, loop } = listTakenSteps(found);
   const recorder = new Recorder(model, sink);
   const isQueued = (message: InternedMessage, { locals }: ProtocolWorld) =>
     locals[model.indexOf(message.dest)]?.queue.includes(message);
-  for (const start of run.beginning.starts) recorder.replay(happeningOf(start));
+  for (const start of run.beginning.starts) recorder.replay(toTakenStep(start));
   let { world } = run.beginning;
   for (const [index, transition] of run.transitions.entries()) {
     world = run.worlds[index + 1]!;
-    recorder.replay(happeningOf(transition));
+    recorder.replay(toTakenStep(transition));
     recorder.lose((message) => !isQueued(message, world) && !world.duplicable.has(message));
   }
   if (miss !== null) {
@@ -210,9 +210,9 @@ export function recordTrace(
       'The faults end. From here on, messages arrive promptly, and timers fire when they are due.',
     );
     if (miss.away.length > 0) recorder.announce(`The cluster must do without ${miss.away.join(', ')}.`);
-    for (const happening of faultFree) recorder.replay(happening);
+    for (const taken of faultFree) recorder.replay(taken);
     if (loop.length > 0) recorder.announce('The loop begins.');
-    for (const happening of loop) recorder.replay(happening);
+    for (const taken of loop) recorder.replay(taken);
     if (loop.length > 0) recorder.announce('The loop ends, and repeats forever.');
     else if (miss.loopStart !== null) recorder.announce('Nothing more can happen.');
     else if (faultFree.length < miss.steps.length)
@@ -245,9 +245,9 @@ class Recorder {
     this.#tracer = new Tracer(sink, () => this.nowMs);
   }
 
-  replay(happening: Happening): void {
-    const { cause, reaction, choices } = happening;
-    const { actor } = toStep(this.#model, happening);
+  replay(taken: TakenStep): void {
+    const { cause, reaction, choices } = taken;
+    const { actor } = toStep(this.#model, taken);
     if (cause.type !== 'start' || choices.length > 0) this.nowMs += CHECK_STEP_MS;
     if (cause.type === 'message') this.#deliver(cause);
     if (cause.type === 'loss') this.#drop(cause.message);
@@ -256,7 +256,7 @@ class Recorder {
       this.#tracer.fault({ fault: 'crash', nodes: [actor], text: `${actor} crashes` });
     if (cause.type === 'restart' || (cause.type === 'crash' && cause.restarts))
       this.#tracer.fault({ fault: 'restart', nodes: [actor], text: `${actor} restarts` });
-    else if (cause.type === 'crash' && !this.#model.restartsLater(happening.before.process))
+    else if (cause.type === 'crash' && !this.#model.restartsLater(taken.before.process))
       this.#down.add(actor);
     // The choice of a service shows in its reply.
     for (const { source, value } of choices)

@@ -14,13 +14,13 @@ import {
 } from '../../workloads/user-protocol.ts';
 import type { ProtocolBounds } from './check.ts';
 import {
-  happeningOf,
   matches,
   type PathWithWorlds,
   type ProtocolStep,
   recordTrace,
   tallyMessages,
   toStep,
+  toTakenStep,
 } from './counterexample.ts';
 import {
   type Beginning,
@@ -32,7 +32,7 @@ import {
 } from './model.ts';
 import { createCluster, type InternedMessage, rootOf } from './processes.ts';
 import { Reactions } from './reactions.ts';
-import { describeHappening } from './run-text.ts';
+import { describeTakenStep } from './run-text.ts';
 import { WorkloadChecker } from './workload-checker.ts';
 
 /** The state after those of the chosen steps that apply. `steps` has an item for each one of `enabled`. */
@@ -108,7 +108,7 @@ export class ManualRuns {
         at: Math.min(chosen.length, starts.length + run.transitions.length),
         steps: moves.map(({ transition }) => this.#toStep(transition)),
         enabled: moves.map(({ kind, transition }) => {
-          const step = describeHappening(this.#model, happeningOf(transition));
+          const step = describeTakenStep(this.#model, toTakenStep(transition));
           return { kind, node: step.node, event: step.event, text: stepText(step) };
         }),
         properties: findError(run) ? [] : this.#checkProperties(run, problems),
@@ -118,7 +118,7 @@ export class ManualRuns {
   }
 
   #toStep(transition: LocalTransition): ProtocolStep {
-    return toStep(this.#model, happeningOf(transition));
+    return toStep(this.#model, toTakenStep(transition));
   }
 
   #follow(chosen: readonly ProtocolStep[]): PathWithWorlds {

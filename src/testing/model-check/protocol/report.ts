@@ -8,7 +8,7 @@ import { describeAssumptions, listRequestTypes } from '../../workloads/user-prot
 import { type Conclusion, conclude, type Judgement, unjudged, violated } from '../../workloads/verdict.ts';
 import { toCheckVerdict } from '../result.ts';
 import type { CheckConclusion, ProtocolCheck } from './check.ts';
-import { type Counterexample, listHappenings, type ProtocolStep, toStep } from './counterexample.ts';
+import { type Counterexample, listTakenSteps, type ProtocolStep, toStep } from './counterexample.ts';
 import { findGrowth } from './growth.ts';
 import { findVacuous, judgeSearch, listSampled, listUnfired, listUnseen } from './judgements.ts';
 import { formatRun, type Heading } from './run-text.ts';
@@ -90,7 +90,7 @@ export function summarize(check: ProtocolCheck, conclusion: CheckConclusion): Pr
     return { ...result, reason: describeNotFound(check, conclusion.property) };
   if (conclusion.type !== 'counterexample') return { ...result, property: conclusion.property };
   const { property, miss } = conclusion.counterexample;
-  const { history, faultFree, loop } = listHappenings(conclusion.counterexample);
+  const { history, faultFree, loop } = listTakenSteps(conclusion.counterexample);
   const trace = [...history, ...faultFree].map((one) => toStep(model, one));
   return { ...result, property, trace, ...(miss && { cycle: loop.map((one) => toStep(model, one)) }) };
 }

@@ -28,9 +28,9 @@ import { RECOVERY_RULE } from '../../workloads/progress.ts';
 import { MAX_DRAWS } from './choices.ts';
 import {
   type Counterexample,
-  type Happening,
-  listHappenings,
+  listTakenSteps,
   recordTrace,
+  type TakenStep,
   tallyMessages,
   toStep,
 } from './counterexample.ts';
@@ -61,11 +61,11 @@ export function formatRun(
   stages: readonly Heading[] = [],
 ): string {
   const { property, run, miss, explanation } = found;
-  const { history } = listHappenings(found);
+  const { history } = listTakenSteps(found);
   const { duplicates, undelivered } = tallyMessages(model, run);
   const starts = history.length - run.transitions.length;
   const steps = history.map((one, index) => {
-    const step = describeHappening(model, one);
+    const step = describeTakenStep(model, one);
     return duplicates.includes(index - starts) ? { ...step, event: `${step.event} (duplicate)` } : step;
   });
   const rows: Row[] = steps.splice(0, steps.length - sum(stages, (stage) => stage.steps));
@@ -106,15 +106,15 @@ function describeMiss(
   miss: Miss,
   undelivered: readonly InternedMessage[],
 ): Row[] {
-  const { faultFree, loop } = listHappenings(found);
+  const { faultFree, loop } = listTakenSteps(found);
   const { locals } = found.run.worlds.at(-1)!;
   const lost = [...new Set(undelivered)].filter(
     (one) => model.mayLose(one) || !locals[model.indexOf(one.dest)]?.queue.includes(one),
   );
   const rows: Row[] = [];
   const remark = (text: string) => rows.push({ text });
-  const add = (part: readonly Happening[]) =>
-    rows.push(...foldRepeats(part.map((one) => describeHappening(model, one))));
+  const add = (part: readonly TakenStep[]) =>
+    rows.push(...foldRepeats(part.map((one) => describeTakenStep(model, one))));
   for (const receiver of new Set(lost.map(({ dest }) => dest))) {
     const texts = lost
       .filter(({ dest }) => dest === receiver)
@@ -175,16 +175,16 @@ function labelOf(cluster: CheckedCluster, process: number): string | null {
 }
 
 /** The record of a step of the search, or of a fault-free run. */
-export function describeHappening(model: ProtocolModel, happening: Happening): Step {
-  const { before, reaction } = happening;
+export function describeTakenStep(model: ProtocolModel, taken: TakenStep): Step {
+  const { before, reaction } = taken;
   const { cluster } = model.reactions;
-  const { actor, choices = [] } = toStep(model, happening);
+  const { actor, choices = [] } = toStep(model, taken);
   const readings = choices
     .filter(({ source }) => source in READINGS)
     .slice(0, MAX_DRAWS)
     .map(({ source, value }) => `, ${source} = ${value}`);
   const node = labelOf(cluster, before.process) ?? actor;
-  const event = describeCause(happening) + readings.join('');
+  const event = describeCause(taken) + readings.join('');
   if (reaction === null) return createStep(node, event);
   const { after, sent, error } = reaction;
   if (error !== null) return { ...createStep(node, event), changes: ['FAILS'] };
@@ -204,7 +204,7 @@ export function describeHappening(model: ProtocolModel, happening: Happening): S
   });
 }
 
-function describeCause({ cause, before }: Happening): string {
+function describeCause({ cause, before }: TakenStep): string {
   if (cause.type === 'message') return describeMessage(cause);
   if (cause.type === 'operation') return `begins ${describeBody(cause.request)}`;
   if (cause.type === 'start') return 'starts';

@@ -16,7 +16,7 @@ import { type CheckConclusion, ProtocolCheck } from './check.ts';
 import {
   type Counterexample,
   followAll,
-  listHappenings,
+  listTakenSteps,
   type ProtocolStep,
   toStep,
 } from './counterexample.ts';
@@ -282,7 +282,7 @@ class StageSearch {
   }
 
   #extend(found: Counterexample): Prefix {
-    const all = listHappenings(found).history.map((happening) => toStep(this.#check.model, happening));
+    const all = listTakenSteps(found).history.map((taken) => toStep(this.#check.model, taken));
     const starts = all.filter(({ event }) => event.type === 'actorum.start');
     const stage = { name: this.#name, steps: [...this.#rules.firstSteps, ...all.slice(starts.length)] };
     return { ...this.#prefix, starts, stages: [...this.#prefix.stages, stage] };
