@@ -7,7 +7,7 @@ import { SOLUTIONS } from '../../../src/maelstrom/solutions.ts';
 import { MORE } from '../../support/more.ts';
 import { findFailure } from './campaign.ts';
 import { mutate } from './mutants/mutate.ts';
-import { SURVIVORS } from './mutants/survivors.ts';
+import { STALE_MATCH_INDEX, SURVIVORS } from './mutants/survivors.ts';
 
 /** A campaign ends at its first failure, which is nearly always in its first run. */
 const RUNS = 100;
@@ -31,4 +31,9 @@ describe.each(Object.entries(PROTOCOLS))('a default campaign on %s', (solution, 
   it.each(survivors)('passes %s', (name) => {
     expect(findFailure(new Map(mutants).get(name)!, MORE)).toBeNull();
   });
+});
+
+it('a campaign on five nodes rejects a Raft leader that keeps its match indexes', () => {
+  const mutant = new Map(mutate(raft)).get(STALE_MATCH_INDEX)!;
+  expect(findFailure(mutant, RUNS, { nodes: 5 })).toContain('NOT LINEARIZABLE');
 });

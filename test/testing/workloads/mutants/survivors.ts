@@ -3,6 +3,9 @@ function lacking(transition: string, action = 'action 1'): string[] {
   return [`${transition}: removed`, `${transition}: without ${action}`];
 }
 
+/** A Raft leader that keeps the match indexes of its earlier term. */
+export const STALE_MATCH_INDEX = 'leader exit: without action 1';
+
 /** For each solution, the mutants that a campaign passes, by the reason. */
 export const SURVIVORS: Record<string, Record<string, readonly string[]>> = {
   broadcast: {
@@ -62,8 +65,8 @@ export const SURVIVORS: Record<string, Record<string, readonly string[]>> = {
     ],
     'a real bug that 100 runs miss: a node must lead twice, and lose a part of its log in between': [
       'leader appended [hasThisTerm]: without hasThisTerm',
-      'leader exit: without action 1',
     ],
+    'a real bug that needs five nodes, because two of three already commit an entry': [STALE_MATCH_INDEX],
     'the next heartbeat commits': ['leader appended [hasThisTerm]: without commit'],
     'requests replicate the log, and an idle cluster only holds more elections': [
       'leader.replicating after 100 ms: removed',
