@@ -11,6 +11,8 @@ export class Gate<T> {
   waiting = 0;
   /** When one of its calls last got a response. */
   servedAtMs = Number.NEGATIVE_INFINITY;
+  /** The serial number of its latest call that may have been applied. */
+  lastApplied = 0;
   #first: Link<T> | null = null;
   #last: Link<T> | null = null;
 
@@ -18,8 +20,11 @@ export class Gate<T> {
     return this.#first?.item;
   }
 
-  enqueue(item: T, isUrgent: boolean): Link<T> {
-    const link = { item, previous: isUrgent ? null : this.#last, next: isUrgent ? this.#first : null };
+  /** Adds an item at the end, or else before the first one that it `precedes`. */
+  enqueue(item: T, precedes?: (other: T) => boolean): Link<T> {
+    let next = precedes === undefined ? null : this.#first;
+    while (next !== null && !precedes!(next.item)) next = next.next;
+    const link = { item, previous: next === null ? this.#last : next.previous, next };
     this.#join(link.previous, link);
     this.#join(link, link.next);
     this.waiting += 1;

@@ -95,6 +95,7 @@ class Lane {
   readonly targets = new Gates();
   readonly series = new Gates();
   limit: number;
+  lastSerial = 0;
   readonly window: CallWindow;
   readonly #waiting = new Set<Ticket>();
   #growth = { sweeps: 0, periods: 0, peak: 0, peakOfWindow: 0, arrivals: 0 };
@@ -159,6 +160,7 @@ export class Ticket {
   readonly #deadlineMs: number | undefined;
   readonly #gates: Gate<Ticket>[];
   readonly #target: Gate<Ticket>;
+  readonly #serial: number;
   /** The number of gates that it has passed. */
   #stage = 0;
   #link: Link<Ticket> | null = null;
@@ -169,12 +171,14 @@ export class Ticket {
   #openedAtMs: number | null = null;
   #wasFast = false;
   #mayRequeue = false;
+  #isRequeued = false;
 
   constructor(lane: Lane, placement: Placement, deadlineMs: number | undefined) {
     const { target, series } = placement;
     this.#lane = lane;
     this.#placement = placement;
     this.#deadlineMs = deadlineMs;
+    this.#serial = ++lane.lastSerial;
     this.#target = lane.targets.use(target);
     this.#gates = [this.#target, lane.gate];
     if (series !== undefined) this.#gates.unshift(lane.series.use(series));
@@ -185,7 +189,12 @@ export class Ticket {
     return this.#link !== null;
   }
 
-  /** Asks for a place. A call that has had one before goes to the front of the queue. `admit` must not use the window. */
+  /** Whether a later call for the same target may have been applied. */
+  get isOvertaken(): boolean {
+    return this.#target.lastApplied > this.#serial;
+  }
+
+  /** Asks for a place. A call that has had one before goes ahead of all later ones. `admit` must not use the window. */
   acquire(admit: (admission: Admission) => void): void {
     if (this.#openedAtMs === null && this.#lane.gate.users > MAX_CALLS)
       return admit({ refusal: UNSENT.full });
@@ -193,6 +202,7 @@ export class Ticket {
     this.#queuedAtMs = nowMs();
     this.#countsFromMs = this.#queuedAtMs;
     this.#advance(this.#queuedAtMs);
+    this.#resumeTarget();
   }
 
   /**
@@ -208,20 +218,20 @@ export class Ticket {
     this.#wasFast = isServed && latencyMs < LATENCY.fastMs;
     if (latencyMs > LATENCY.slowMs) lane.limit = Math.max(LIMIT.least, lane.limit - 2);
     for (const gate of gates) gate.open -= 1;
+    if (!this.#isRequeued) this.#target.lastApplied = Math.max(this.#target.lastApplied, this.#serial);
     this.#retreat(gates.indexOf(this.#target));
   }
 
   /**
    * Handles a node's refusal. If the window's own calls may have caused it, the limit falls and the place is freed.
-   * @returns whether the call should `acquire` a place again, with a new deadline. True at most once
+   * @returns whether the call must `acquire` a place again at once, with a new deadline. True at most once
    */
   requeue(): boolean {
     const lane = this.#lane;
     if (!this.#mayRequeue || lane.gate.servedAtMs <= this.#openedAtMs!) return false;
-    // Another event of the actor may have been sent meanwhile, or be about to.
-    const keepsOrder = this.#placement.series !== undefined || this.#target.users === 1;
-    if (!keepsOrder || this.#target.passed > 1 || lane.isOverloaded) return false;
+    if (lane.isOverloaded) return false;
     lane.limit = LIMIT.least;
+    this.#isRequeued = true;
     this.release(false);
     return true;
   }
@@ -243,6 +253,7 @@ export class Ticket {
     if (this.#wasFast && lane.limit < Math.min(LIMIT.most, 4 * lane.gate.users)) lane.limit += 1;
     this.#drain(lane.gate);
     this.#retreat(0);
+    this.#resumeTarget();
     this.leaveSeries();
     lane.targets.leave(this.#placement.target);
     lane.gate.users -= 1;
@@ -288,14 +299,17 @@ export class Ticket {
     const [lane, gates, isFirst] = [this.#lane, this.#gates, this.#openedAtMs === null];
     for (; this.#stage < gates.length; this.#stage += 1) {
       const gate = gates[this.#stage]!;
-      if (gate !== turn && (gate.waiting > 0 || !this.#hasRoom(gate))) {
-        this.#link = gate.enqueue(this, !isFirst);
+      const awaitsOutcomes = this.#isRequeued && gate === this.#target;
+      if (gate !== turn && (awaitsOutcomes || gate.waiting > 0 || !this.#hasRoom(gate))) {
+        this.#link = gate.enqueue(this, isFirst ? undefined : (other) => this.#serial < other.#serial);
         return lane.addWaiting(this);
       }
       gate.passed += 1;
     }
     for (const gate of gates) gate.open += 1;
-    this.#mayRequeue = isFirst && this.#deadlineMs === undefined && lane.gate.open > LIMIT.least;
+    const isBeyondLeast = lane.gate.open > LIMIT.least || this.#target.open > LIMIT.least / 2;
+    this.#mayRequeue = isFirst && this.#deadlineMs === undefined && isBeyondLeast;
+    this.#isRequeued = false;
     this.#openedAtMs = atMs;
     lane.removeWaiting(this);
     this.#admit({ countedMs: atMs - this.#countsFromMs });
@@ -305,9 +319,15 @@ export class Ticket {
     while (this.#stage > stage) {
       const gate = this.#gates[--this.#stage]!;
       gate.passed -= 1;
+      if (gate === this.#target && this.#isRequeued) continue;
       // The waiting calls of a target start together after the open ones. In separate requests, they could overtake them.
       if (gate.passed === 0 || gate === this.#lane.gate) this.#drain(gate);
     }
+  }
+
+  /** The waiting calls of a target are held back until a requeued one has taken its position among them, or has ended. */
+  #resumeTarget(): void {
+    if (this.#isRequeued && this.#target.passed === 0) this.#drain(this.#target);
   }
 
   #drain(gate: Gate<Ticket>): void {

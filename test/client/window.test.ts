@@ -68,6 +68,37 @@ it.each([20, ...soakOnly(1, 600)])(
   },
 );
 
+it.each([400, 900])('serves a burst of steps of %d ms to one actor, in order', async (stepMs) => {
+  const { node, send } = createNode();
+  node.stepMs = stepMs;
+  const calls = times(30, (number) => send('slow', number));
+  expect(await tally(calls, 60_000)).toEqual({ served: 30 });
+  expect(node.numbers).toEqual(times(30, (number) => number));
+});
+
+it('lets the calls of an actor go on when a requeued one ends, and tells an overtaken one', () => {
+  const window = new CallWindow();
+  const started: number[] = [];
+  const tickets = times(18, () => window.enter({ lane: 'actors/a', target: 'x' }));
+  const acquire = (at: number) => tickets[at]!.acquire(() => started.push(at));
+  times(18, acquire);
+  vi.advanceTimersByTime(1);
+  const serve = (at: number) => {
+    tickets[at]!.release(true);
+    tickets[at]!.end();
+  };
+  for (const at of [...times(11, (at) => at), 12]) serve(at);
+  for (const at of [14, 11, 13]) {
+    expect(tickets[at]!.requeue()).toBe(true);
+    acquire(at);
+  }
+  expect(tickets[15]!.requeue()).toBe(true);
+  expect(started).toHaveLength(16);
+  tickets[15]!.end();
+  expect(started.slice(16)).toEqual([11, 13, 14, 16]);
+  expect([11, 13].map((at) => tickets[at]!.isOvertaken)).toEqual([true, false]);
+});
+
 it('serves a long burst through one handle', async () => {
   const actor = createNode().client.actor('a', '1');
   expect(

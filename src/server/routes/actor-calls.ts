@@ -102,6 +102,7 @@ export async function callActor(
     const isBusy = error.status === 429 || error.status === 503;
     if (!isBusy || !ticket?.requeue()) throw await showRefusal(read, error);
     await awaitPlace(ticket);
+    if (ticket.isOvertaken) throw await showRefusal(read, error);
     return submit(caller, op, payload?.length ?? 0);
   });
   if (outcome.type !== 'send_ok') return { index, body: JSON.stringify({ index }) };
