@@ -198,7 +198,7 @@ export function bindCalls(
       change('create', { type, id, options }, () =>
         'snapshot' in options
           ? { type: 'import', state: buildCreateBody(options) }
-          : { type: 'create', ...('input' in options && { input: options.input }) },
+          : { type: 'create', ...buildCreateBody(options) },
       ),
     retry: repair('retry'),
     pause: repair('pause'),

@@ -15,6 +15,7 @@ import { ActorTypes } from '../../src/server/actors/model/actor-types.ts';
 import { OPERATIONS } from '../../src/server/http/route-schemas.ts';
 import { type EmbeddedNode, type Schemas, startNode } from '../../src/server/index.ts';
 import { RaftActors } from '../../src/server/stores/raft/raft-actors.ts';
+import { SOAK } from '../support/more.ts';
 import { ignoreStalls } from '../support/stalls.ts';
 import { STEP_TIMEOUT_MS } from './in-process.ts';
 import { ownNodes } from './own-nodes.ts';
@@ -60,6 +61,17 @@ const actors = {
     ]),
   }),
   'a b': cartWith({}),
+  slow: createMachine({
+    context: { numbers: [] as number[] },
+    on: {
+      WORK: {
+        actions: [
+          () => void Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 500),
+          assign({ numbers: ({ context, event }) => [...context.numbers, event.number] }),
+        ],
+      },
+    },
+  }),
   throwing: cartWith({ events: { ADD: z.object({ url: z.string().transform((text) => new URL(text)) }) } }),
   defaults: cartWith({ input: z.object({ id: z.string(), limit: z.number().default(3) }) }),
 };
@@ -432,4 +444,27 @@ it('a client switches to the leader', async () => {
       .length;
   };
   await expect.poll(wrongOnes, { timeout: 30_000 }).toBe(0);
+});
+
+it('an undefined input counts as missing', async () => {
+  const { context } = await node.create('a b', 'no input', { input: undefined });
+  expect(context).toMatchObject({ input: { id: 'no input' } });
+});
+
+it('an error with toJSON keeps its message in an event', async () => {
+  const error = Object.assign(new RangeError('card declined'), { toJSON: () => ({ code: 'E1' }) });
+  const cluster = connect(node.url, { deadlineMs: 60_000, timeoutMs: 60_000 });
+  onTestFinished(() => cluster.close());
+  const { context } = await cluster.actor('a b', 'error').send({ type: 'ADD', error });
+  expect(context).toMatchObject({
+    last: { error: { name: 'RangeError', message: 'card declined', code: 'E1' } },
+  });
+});
+
+it.runIf(SOAK)('an embedded node applies a burst of slow steps to one actor, in order', async () => {
+  const numbers = Array.from({ length: 20 }, (_, number) => number);
+  const snapshots = await Promise.all(
+    numbers.map((number) => node.send('slow', 's', { type: 'WORK', number })),
+  );
+  expect(snapshots.at(-1)!.context).toEqual({ numbers });
 });

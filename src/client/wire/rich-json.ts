@@ -110,7 +110,8 @@ export function plainText(
   const text = JSON.stringify(hideBuffer(value), function (this: Fields, name, json: unknown) {
     const original = this[name];
     const binary = isBinary(original) ? original : json;
-    const given = isBinary(binary) ? encodeBytes(binary) : json;
+    const isSent = types !== undefined && onLoss !== undefined;
+    const given = isBinary(binary) ? encodeBytes(binary) : isSent ? keepMessage(original, json) : json;
     while (outer.length > 0 && outer.at(-1)?.[1] !== this) outer.pop();
     const length =
       (Array.isArray(this) ? 2 : name.length + 5) + (typeof given === 'string' ? given.length : 0);
@@ -162,6 +163,12 @@ export function errorFieldsOf(error: Error): Fields {
     ...('cause' in error && { cause }),
     ...(Object.hasOwn(error, 'errors') && { errors: (error as AggregateError).errors }),
   };
+}
+
+/** An error arrives as an error, so it keeps its name and message beside the fields that its `toJSON` returns. */
+function keepMessage(original: unknown, json: unknown): unknown {
+  if (!(original instanceof Error) || json === original) return json;
+  return { name: original.name, message: original.message, ...(typeof json === 'object' && json) };
 }
 
 /** Describes a value of which its kind in `$types` would lose a part. Null for any other. */
