@@ -29,7 +29,12 @@ export {
 } from '../server/testing/scenario/replay-history.ts';
 export type { ScenarioOptions } from '../server/testing/scenario/scenario.ts';
 export type { Observed as ObservedActor, ScenarioWorld } from '../server/testing/scenario/world.ts';
-export { startTestNode, type TestNode, type TestNodeOptions } from '../server/testing/test-node/index.ts';
+export {
+  type RestartOptions,
+  startTestNode,
+  type TestNode,
+  type TestNodeOptions,
+} from '../server/testing/test-node/index.ts';
 export {
   type CheckResult as HistoryResult,
   type CounterResult,
@@ -60,14 +65,18 @@ export {
   type CheckResult,
   check,
   PROTOCOLS,
+  type Progress as SearchProgress,
   type ProtocolCheckOptions,
   type ProtocolResult,
   replay,
   type SearchGoal,
   type SearchOptions,
   type SearchPoint,
+  type Sent as SentEvent,
   type StageOptions,
   startSearch,
+  type TraceStep,
+  type Violation,
 } from '../testing/model-check/index.ts';
 export {
   Coverage,

@@ -16,6 +16,7 @@ export {
   complete,
   type Destination,
   errorCode,
+  type Rpc,
   type RpcInput,
   reply,
   rpc,

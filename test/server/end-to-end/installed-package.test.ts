@@ -29,7 +29,8 @@ const TSC = resolve('node_modules/@typescript/native/bin/tsc');
 const USE = `import { drawChart } from 'actorum/charts';
 import { connect } from 'actorum/client';
 import { raftMachine } from 'actorum/machines';
-import { check, checkLinearizability, pathsOf } from 'actorum/testing';
+import { rpc } from 'actorum/protocol';
+import { check, checkLinearizability, pathsOf, scenario } from 'actorum/testing';
 import { map, type Observable } from 'rxjs';
 import { createActor, setup } from 'xstate';
 
@@ -44,7 +45,10 @@ const actor = connect().actor<typeof lamp>('lamp', 'l-1');
 export const sent = () => actor.send({ type: 'press' });
 // @ts-expect-error: an actor of a cluster has the types of its machine
 export const wrong = () => actor.send({ type: 'push' });
-export const functions = [check, pathsOf, checkLinearizability];
+export const functions: unknown[] = [pathsOf, checkLinearizability];
+// Their declarations need names for all inferred types.
+export const caller = setup({ actors: { rpc } }).createMachine({});
+export const result = () => check(scenario({ actors: { lamp }, events: { lamp: [{ type: 'press' }] } }));
 `;
 
 /** TypeScript that Node 20 cannot run. */
@@ -204,6 +208,7 @@ describe('the package, installed into an empty project,', () => {
         strict: true,
         skipLibCheck: false,
         noEmit: true,
+        declaration: true,
         target: 'es2022',
         // A test node has a request listener, so `actorum/testing` needs the types of Node.
         types: ['node'],
