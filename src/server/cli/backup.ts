@@ -29,10 +29,7 @@ const withFile = (name: string, description: string) =>
   command(name, description)
     .usage('[options] <file>')
     .argument('<file...>')
-    .option(
-      '--via <url>',
-      `HTTP address of any node, which may also precede the file (default: ${LOCAL_NODE})`,
-    )
+    .option('--via <url>', `HTTP address of any node; "${name} URL FILE" also works (default: ${LOCAL_NODE})`)
     .addOption(tokenFileOption())
     .addOption(tlsCaOption())
     .option('--tls-cert <file>', 'client certificate, for an etcd that requires one')
