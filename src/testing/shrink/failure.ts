@@ -25,6 +25,8 @@ export function kindOfFailure(result: RunResult): string | null {
   const { failure, verdict } = result;
   if (failure === null) return null;
   const type = isFromHistory(result) ? verdict.anomalies[0]?.type : undefined;
+  // The checker of echo reports a missing reply itself, but only in a run without faults.
+  if (type === 'missing-echo' || failure.includes('never replied to the "echo"')) return 'missing-echo';
   if (type !== undefined && type !== 'property') return type;
   const property = /^(?:[A-Z ]+: )?(".*?") (?:does not hold|did not stay|never happened)/.exec(failure)?.[1];
   return property ?? failure.replace(/(\. |, while |[{[]).*/s, '').replace(/[nc]?\d[\d.,]* ?/g, '');

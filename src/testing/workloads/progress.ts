@@ -49,6 +49,8 @@ const DOUBTS: { readonly [doubt in Doubt]: string } = {
   'search limit': 'too many operations overlap to tell whether one hangs or must wait',
 };
 
+const EARLY_OMISSION = 'a request got no reply, but its node may have been a follower, or still starting';
+
 /** The caller lets the cluster run for this time, or until `isDone` holds. */
 export type Wait = { readonly ms: number; readonly isDone?: () => boolean };
 export type Waiting<Result> = Generator<Wait, Result, undefined>;
@@ -177,8 +179,9 @@ export class ProgressCheck {
     rule: ProgressRule,
     scenario: 'always' | 'after a missing reply' = 'after a missing reply',
   ): Waiting<Judgement | Stall> {
+    const period = rule === RECOVERY_RULE ? this.#cluster.findQuietPeriod() : null;
     // A probe could wake a request that the nodes have forgotten, or make it wait again.
-    const unanswered = rule === RECOVERY_RULE ? yield* this.#awaitReplies() : [];
+    const unanswered = yield* this.#awaitReplies(period);
     let failure =
       (yield* this.awaitOperations()) ??
       (yield* this.#repeat(unanswered)) ??
@@ -192,6 +195,8 @@ export class ProgressCheck {
     const doubt = [this.#openExcuse, ...this.#blocked.values()].find((one) => typeof one === 'string');
     if (doubt !== undefined)
       return limited(rule, 'excuse', `progress was not fully checked, because ${DOUBTS[doubt]}`);
+    if (period?.servesAtOnce === false && this.#listOwed({ ...period, servesAtOnce: true }).length > 0)
+      return limited(rule, 'excuse', EARLY_OMISSION);
     const missing = this.#listMissingKinds().map((kind) => `"${kind}"`);
     if (missing.length === 0) return held(rule);
     return limited(rule, 'no operation', `no client could send ${inWords(missing)} after the faults`);
@@ -230,22 +235,25 @@ export class ProgressCheck {
     return null;
   }
 
-  /** Waits for the replies that no fault can have cost. @returns the requests that get none, and need not wait */
-  *#awaitReplies(): Waiting<HistoryEvent[]> {
+  /** The requests without a reply, unless they must wait. */
+  #listOwed(period: QuietPeriod | null): HistoryEvent[] {
     const cluster = this.#cluster;
-    const list = () => {
-      const all = listUnanswered(cluster.findQuietPeriod()).filter(
-        ({ client, node }) => cluster.servers.includes(node!) && !cluster.hasLateReply(client!),
-      );
-      return all.length === 0 || this.#mustWait(all.map(toCall)) ? [] : all;
-    };
-    const early = list();
+    const all = listUnanswered(period).filter(
+      ({ client, node }) => cluster.servers.includes(node!) && !cluster.hasLateReply(client!),
+    );
+    return all.length === 0 || this.#mustWait(all.map(toCall)) ? [] : all;
+  }
+
+  /** Waits for the replies that no fault can have cost. @returns the requests that get none, and need not wait */
+  *#awaitReplies(period: QuietPeriod | null): Waiting<HistoryEvent[]> {
+    const cluster = this.#cluster;
+    const early = this.#listOwed(period);
     if (early.length === 0) return [];
     yield {
       ms: cluster.limitMs,
       isDone: () => cluster.isOver() || early.every(({ client }) => cluster.hasLateReply(client!)),
     };
-    const late = list();
+    const late = this.#listOwed(cluster.findQuietPeriod());
     const unblocked = late.filter((one) => !this.#mustWait([toCall(one)]));
     return unblocked.length > 0 ? unblocked : late;
   }

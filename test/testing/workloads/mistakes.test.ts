@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
-import { type AnyEventObject, createMachine, enqueueActions, raise } from 'xstate';
-import { always, protocol, reply, send } from '../../../src/maelstrom/protocol/index.ts';
+import { type AnyEventObject, assign, createMachine, enqueueActions, raise } from 'xstate';
+import { always, protocol, reply, rpc, send } from '../../../src/maelstrom/protocol/index.ts';
 import { readNemesis } from '../../../src/testing/faults/grammar.ts';
 import { check } from '../../../src/testing/model-check/check.ts';
 import { shrinkFailure } from '../../../src/testing/shrink/index.ts';
@@ -205,12 +205,67 @@ it.each(['its start', 'its first request'])(
   },
 );
 
-it.each(['n2', 'n3'])('a follower may ignore requests through %s until it knows the leader', (entry) => {
-  const serve: Serve<{ hasLeader: boolean }> = (data, event, respond, node) => {
+it('a node may ignore requests while it calls a service at its start', () => {
+  const node = createMachine({
+    initial: 'starting',
+    states: {
+      starting: { invoke: { src: rpc, input: { dest: 'lin-tso', body: { type: 'ts' } }, onDone: 'serving' } },
+      serving: { on: { print: { actions: reply({ type: 'print_ok' }) } } },
+    },
+  });
+  const starting = protocol({
+    node,
+    workload: { operations: [{ type: 'print' }] },
+    requests: [['n1', { type: 'print' }]],
+    properties: [always('anything', () => true)],
+  });
+  const { verdict, text } = check(starting, { nodes: 1 });
+  expect(verdict).toBe('holds');
+  expect(text).toContain('a request got no reply, but its node may have been a follower, or still starting');
+});
+
+describe('a server that ignores requests while it is busy', () => {
+  const respond = reply(
+    ({ context }) => Object(context).request,
+    ({ context }) => ({ type: 'echo_ok', echo: Object(context).request.echo }),
+  );
+  const node = createMachine({
+    context: { request: null },
+    initial: 'idle',
+    states: {
+      idle: { on: { echo: { target: 'busy', actions: assign({ request: ({ event }) => Object(event) }) } } },
+      busy: { after: { 100: { target: 'idle', actions: respond } } },
+    },
+  } as object);
+  const busy = protocol({
+    roles: { server: { node } },
+    workload: 'echo',
+    failures: 'none',
+    network: RELIABLE,
+    requests: [1, 2].map((echo) => ['n1', { type: 'echo', echo }] as const),
+  });
+
+  it('fails the check', () => expect(check(busy).property).toBe(RECOVERY_RULE));
+
+  it('gets a shrunk run, although the checker of echo reports the missing reply once the faults are gone', () => {
+    const options = optionsFor({ fixed: { protocol: summarizeProtocol(busy) } }, 2);
+    const { failure } = new ProtocolRun(busy, options).run();
+    expect(failure).toContain('never replied');
+    expect(shrinkFailure(busy, options, failure!).shrunk?.failure).toContain('not every request came back');
+  });
+});
+
+it.each([
+  ['n2', 'silently'],
+  ['n3', 'silently'],
+  ['n2', 'with a note'],
+])('a follower may ignore requests through %s %s until it knows the leader', (entry, manner) => {
+  const serve: Serve<{ hasLeader: boolean; wasAsked?: true }> = (data, event, respond, node) => {
     const request = event.request ?? event;
     if (event.type === 'announce') data.hasLeader = true;
     else if (node === 'n3') respond({ type: 'forward', request }, { type: '', src: 'n2' });
     else if (node === 'n1' || data.hasLeader) respond({ type: 'print_ok' }, request);
+    else if (manner === 'with a note') data.wasAsked = true;
     if (node === 'n1') respond({ type: 'announce' }, { type: '', src: 'n2' });
   };
   const announcing = protocol({
@@ -224,26 +279,33 @@ it.each(['n2', 'n3'])('a follower may ignore requests through %s until it knows 
 });
 
 it.each([1, Number.POSITIVE_INFINITY])(
-  'a default campaign tests a proxy with room for %s requests',
+  'a default campaign and a check test a proxy with room for %s requests',
   (room) => {
-    const serve: Serve<{ open: string[] }> = (data, event, respond) => {
+    const serve: Serve<{ open: string[]; seen: string[] }> = (data, event, respond) => {
       const request = event.request ?? event;
       const id = `${request.src} ${request.msg_id}`;
       if (event.type === 'print') {
         data.open = [...data.open, id].slice(-room);
         respond({ type: 'forward', request }, { type: '', src: 'n1' });
-      } else if (event.type === 'forward') respond({ type: 'done', request });
-      else if (data.open.includes(id)) {
+      } else if (event.type === 'forward') {
+        if (!data.seen.includes(id)) respond({ type: 'done', request });
+        data.seen = [...new Set([...data.seen, id])].sort();
+      } else if (data.open.includes(id)) {
         data.open = data.open.filter((other) => other !== id);
         respond({ type: 'print_ok' }, request);
       }
     };
     const proxy = protocol({
-      node: chartOf({ open: [] }, ['print', 'forward', 'done'], serve),
+      node: chartOf({ open: [], seen: [] }, ['print', 'forward', 'done'], serve),
       workload: { operations: [{ type: 'print' }] },
+      requests: [
+        ['n2', { type: 'print' }],
+        ['n2', { type: 'print' }],
+      ],
       properties: [always('anything', () => true)],
     });
     expect(findFailure(proxy, 10)).toEqual(room === 1 ? expect.stringContaining('never replied') : null);
+    expect(check(proxy, { nodes: 2, losses: 0 }).property).toBe(room === 1 ? RECOVERY_RULE : null);
   },
 );
 

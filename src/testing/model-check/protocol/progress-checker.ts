@@ -78,7 +78,7 @@ export class ProgressChecker {
   /** Whether a verdict has depended on the history, so that equal nodes with another history need their own run. */
   #needsHistory: boolean;
   /** What the steps of the nodes have shown so far. */
-  #ofNodes = { hasMessages: false, hasTimers: false, mayBeUnready: false };
+  #ofNodes = { hasMessages: false, hasTimers: false, hasStartup: false, ignoresRequests: false };
   /** Whether all requests have a reply in some state. Otherwise a first request may only start an election. */
   #canReplyToAll = false;
   /** Whether a client sends a request that is not the workload's, such as a reconfiguration. */
@@ -187,11 +187,13 @@ export class ProgressChecker {
 
   #probe(locals: readonly Local[], shared: Shared, outage: readonly string[]): MissedGoal | null {
     const run = new FaultFreeRun(this.#model, NO_GOAL, locals, shared.history, outage);
-    const { hasMessages, hasTimers, mayBeUnready } = this.#readNodes();
-    const mayNeedHandshake = hasMessages && (mayBeUnready || !this.#canReplyToAll);
+    const { hasMessages, hasTimers, hasStartup, ignoresRequests } = this.#readNodes();
+    // Servers can also elect a leader through a lease in a service.
+    const mayCoordinate = hasMessages || (hasTimers && this.#workloadChecker.servers.length > 1);
+    const mayNeedHandshake = mayCoordinate && (ignoresRequests || !this.#canReplyToAll);
     const probed = this.#workloadChecker.probe(run, {
       clients: this.#createClients(),
-      servesAtOnce: !mayNeedHandshake && !hasTimers && !this.#hasExtraRequests,
+      servesAtOnce: !hasStartup && !mayNeedHandshake && !this.#hasExtraRequests,
       mayHaveLostReply: (client) => outage.length > 0 || this.#mayHaveLostReply(client, locals, shared),
     });
     const check = new ProgressCheck(probed);
