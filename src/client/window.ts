@@ -5,6 +5,8 @@ import { after, nowMs } from './platform.ts';
 
 /** The open calls of one lane. Reads run no steps and need no commit, so more of them start at once. */
 const LIMIT = { least: 8, first: 32, firstForReads: 256, most: 512 } as const;
+/** The open calls of one actor, until a response has shown how long the steps of its type take. */
+const FIRST_ACTOR_LIMIT = 4;
 /** A fast call raises the limit, and a slow one lowers it. Nodes refuse a call that would wait for 3.5 s. */
 const LATENCY = { fastMs: 1250, slowMs: 2000 } as const;
 /** The calls of one lane, open or waiting. */
@@ -60,7 +62,7 @@ export class CallWindow {
     let lane = this.#lanes.get(name);
     if (lane === undefined || lane.isStale) {
       for (const [other, { isStale }] of this.#lanes) if (isStale) this.#lanes.delete(other);
-      lane = new Lane(this, name === 'reads' || name === 'streams' ? LIMIT.firstForReads : LIMIT.first);
+      lane = new Lane(this, name);
       this.#lanes.set(name, lane);
     }
     if (this.#followUpMicrotasks === 0) this.arrivals += 1;
@@ -95,15 +97,18 @@ class Lane {
   readonly targets = new Gates();
   readonly series = new Gates();
   limit: number;
+  /** The open calls of one target. An actor takes its steps one at a time; other targets have no such limit. */
+  targetLimit: number;
   lastSerial = 0;
   readonly window: CallWindow;
   readonly #waiting = new Set<Ticket>();
   #growth = { sweeps: 0, periods: 0, peak: 0, peakOfWindow: 0, arrivals: 0 };
   #stopSweeps: (() => void) | null = null;
 
-  constructor(window: CallWindow, limit: number) {
+  constructor(window: CallWindow, name: Placement['lane']) {
     this.window = window;
-    this.limit = limit;
+    this.limit = name === 'reads' || name === 'streams' ? LIMIT.firstForReads : LIMIT.first;
+    this.targetLimit = name.startsWith('actors/') ? FIRST_ACTOR_LIMIT : Number.POSITIVE_INFINITY;
   }
 
   /** Whether the lane has been idle for so long that its limit says nothing about the next calls. */
@@ -113,6 +118,12 @@ class Lane {
 
   get isOverloaded(): boolean {
     return this.#growth.periods >= GROWTH.periods;
+  }
+
+  /** Limits an actor to as many calls as would all be fast, given the time that the latest one took for each step. */
+  noteStepTime(stepMs: number): void {
+    if (this.targetLimit === Number.POSITIVE_INFINITY) return;
+    this.targetLimit = Math.max(1, Math.min(LIMIT.most, Math.floor(LATENCY.fastMs / stepMs)));
   }
 
   addWaiting(ticket: Ticket): void {
@@ -169,6 +180,8 @@ export class Ticket {
   /** From this time on, the wait counts for the deadline. */
   #countsFromMs = 0;
   #openedAtMs: number | null = null;
+  /** The open calls of its target when it got its place, including itself. */
+  #position = 0;
   #wasFast = false;
   #mayRequeue = false;
   #isRequeued = false;
@@ -216,6 +229,7 @@ export class Ticket {
     if (this.#stage < gates.length) return;
     const latencyMs = atMs - this.#openedAtMs!;
     this.#wasFast = isServed && latencyMs < LATENCY.fastMs;
+    if (isServed) lane.noteStepTime(latencyMs / this.#position);
     if (latencyMs > LATENCY.slowMs) lane.limit = Math.max(LIMIT.least, lane.limit - 2);
     for (const gate of gates) gate.open -= 1;
     if (!this.#isRequeued) this.#target.lastApplied = Math.max(this.#target.lastApplied, this.#serial);
@@ -287,10 +301,11 @@ export class Ticket {
 
   /** A target takes no more places than remain free (Choudhury and Hahne 1998), so slow actors cannot fill a lane. */
   #hasRoom(gate: Gate<Ticket>): boolean {
-    const { limit, gate: shared } = this.#lane;
+    const { limit, targetLimit, gate: shared } = this.#lane;
     if (gate === shared) return gate.passed < limit;
+    if (gate.passed === 0) return true;
     return (
-      gate.passed === 0 || (gate === this.#target && gate.passed < limit - shared.passed - shared.waiting)
+      gate === this.#target && gate.passed < Math.min(targetLimit, limit - shared.passed - shared.waiting)
     );
   }
 
@@ -307,7 +322,8 @@ export class Ticket {
       gate.passed += 1;
     }
     for (const gate of gates) gate.open += 1;
-    const isBeyondLeast = lane.gate.open > LIMIT.least || this.#target.open > LIMIT.least / 2;
+    this.#position = this.#target.open;
+    const isBeyondLeast = lane.gate.open > LIMIT.least || this.#position > 1;
     this.#mayRequeue = isFirst && this.#deadlineMs === undefined && isBeyondLeast;
     this.#isRequeued = false;
     this.#openedAtMs = atMs;

@@ -25,7 +25,7 @@ async function tally(calls: readonly Promise<string>[], ms: number) {
 
 /** A node with one queue for events. It refuses those that cannot start in time, and never responds for `stuck`. */
 function createNode(options: ConnectOptions = {}) {
-  const node = { stepMs: 20, freeAtMs: 0, numbers: [] as number[] };
+  const node = { stepMs: 20, limitMs: 4000, freeAtMs: 0, numbers: [] as number[] };
   const client = connect('http://node', {
     ...options,
     batch: false,
@@ -34,7 +34,7 @@ function createNode(options: ConnectOptions = {}) {
       if (String(url).includes('stuck')) return new Promise(() => {});
       if (!String(url).includes('/actors/a/')) return Response.json({ index: 1, id: '1' });
       const waitMs = Math.max(0, node.freeAtMs - performance.now()) + node.stepMs;
-      if (waitMs > 4000 || String(url).includes('full')) {
+      if (waitMs > node.limitMs || String(url).includes('full')) {
         await sleep(4000);
         return Response.json(
           { applied: false, overloaded: true },
@@ -72,14 +72,26 @@ it.each([400, 900])('serves a burst of steps of %d ms to one actor, in order', a
   const { node, send } = createNode();
   node.stepMs = stepMs;
   const calls = times(30, (number) => send('slow', number));
-  expect(await tally(calls, 60_000)).toEqual({ served: 30 });
+  expect(await tally(calls, 1000)).not.toEqual({});
+  // After slow commits, a node reserves half of a request's time for the next one.
+  node.limitMs = 2500;
+  expect(await tally(calls, 30 * stepMs - 999)).toEqual({ served: 30 });
   expect(node.numbers).toEqual(times(30, (number) => number));
 });
 
-it('lets the calls of an actor go on when a requeued one ends, and tells an overtaken one', () => {
+it('requeues a burst of slow steps that follows fast ones', async () => {
+  const { node, send } = createNode();
+  expect(await tally([send('slow', 0)], 21)).toEqual({ served: 1 });
+  Object.assign(node, { stepMs: 900, limitMs: 2500 });
+  const calls = times(30, (number) => send('slow', number + 1));
+  expect(await tally(calls, 60_000)).toEqual({ served: 30 });
+  expect(node.numbers).toEqual(times(31, (number) => number));
+});
+
+it('lets the calls of a target go on when a requeued one ends, and tells an overtaken one', () => {
   const window = new CallWindow();
   const started: number[] = [];
-  const tickets = times(18, () => window.enter({ lane: 'actors/a', target: 'x' }));
+  const tickets = times(18, () => window.enter({ lane: 'writes', target: 'x' }));
   const acquire = (at: number) => tickets[at]!.acquire(() => started.push(at));
   times(18, acquire);
   vi.advanceTimersByTime(1);
@@ -180,7 +192,7 @@ it('serves others beside stuck actors, whose own calls end in time', async () =>
   const stuck = times(300, (number) => send(`stuck${number % 3}`));
   expect(await tally([send('other')], 21)).toEqual({ served: 1 });
   void times(400, send);
-  expect(await tally(stuck, 5000)).toEqual({ unknown: 24, unsent: 276 });
+  expect(await tally(stuck, 5000)).toEqual({ unknown: 12, unsent: 288 });
 });
 
 it('frees the places of calls that keep retrying', async () => {
