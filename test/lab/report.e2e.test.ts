@@ -41,14 +41,14 @@ describe('the report of the lab', () => {
     });
     expect(hashes).toMatchInlineSnapshot(`
       [
-        "skew-loss 8216b9dc41885da5",
-        "causal-skew 8af2807aafa4af1f",
-        "backward-step 336a42dc0e8155c7",
-        "tombstone 7a8b0ab25f581abc",
+        "skew-loss 8fa5fb4f980a98fc",
+        "causal-skew f9fc878d29913fbd",
+        "backward-step 33266800ad4a89f5",
+        "tombstone 406f2566cae56db0",
         "metadata ffc5b553896d29e1",
-        "siblings 0594d4358f67dfe2",
-        "commit-wait 6f3e1d5f3b612de9",
-        "amnesia ed9d7a4f597a0205",
+        "siblings 016d1e4a63ab0be1",
+        "commit-wait 0842b07e5058a082",
+        "amnesia 68de5453f9d7ba9a",
       ]
     `);
   });
