@@ -215,7 +215,8 @@ export class Ticket {
     this.#queuedAtMs = nowMs();
     this.#countsFromMs = this.#queuedAtMs;
     this.#advance(this.#queuedAtMs);
-    this.#resumeTarget();
+    // The caller is not yet awaiting its place, so later calls that got theirs now would start before it.
+    if (this.#isRequeued) queueMicrotask(() => this.#resumeTarget());
   }
 
   /**

@@ -79,6 +79,14 @@ it.each([400, 900])('serves a burst of steps of %d ms to one actor, in order', a
   expect(node.numbers).toEqual(times(30, (number) => number));
 });
 
+it('starts a call that was refused alone before the calls that have waited for it', async () => {
+  const { node, send } = createNode();
+  Object.assign(node, { stepMs: 400, limitMs: 1500 });
+  const calls = times(8, (number) => send('slow', number));
+  expect(await tally(calls, 10_000)).toEqual({ served: 8 });
+  expect(node.numbers).toEqual(times(8, (number) => number));
+});
+
 it('requeues a burst of slow steps that follows fast ones', async () => {
   const { node, send } = createNode();
   expect(await tally([send('slow', 0)], 21)).toEqual({ served: 1 });
