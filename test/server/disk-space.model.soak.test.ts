@@ -42,6 +42,7 @@ class SpaceModel {
   #keyBytes = 0;
   #leader = 'n1';
   #keyCount = 0;
+  #lastRefusal = 'no write was refused';
 
   constructor(cluster: EmbeddedCluster, prng: Prng, diskBytes: ReadonlyMap<string, number>) {
     this.#cluster = cluster;
@@ -162,9 +163,12 @@ class SpaceModel {
 
   /** Waits until a write is accepted, or the keys take more than a third of a disk. */
   async #write(writes: readonly Write[]): Promise<void> {
-    const isSettled = async () =>
-      (await this.#tryToWrite(writes)) || this.#dataBytes > this.#smallestDiskBytes / 3;
-    await expect.poll(isSettled, { ...PATIENCE, message: this.#describe() }).toBe(true);
+    const findProblem = async () => {
+      if ((await this.#tryToWrite(writes)) || this.#dataBytes > this.#smallestDiskBytes / 3) return null;
+      const failures = Array.from(this.#diskBytes.keys(), (id) => `${id}: ${this.#cluster.failure(id)}`);
+      return `${this.#lastRefusal}; failures of ${failures.join(', ')}; ${this.#describe()}`;
+    };
+    await expect.poll(findProblem, PATIENCE).toBe(null);
   }
 
   async #tryToWrite(writes: readonly Write[]): Promise<boolean> {
@@ -182,7 +186,10 @@ class SpaceModel {
       await expect.poll(send, PATIENCE).toMatchObject({ status: 200 });
       answer = { ...answer, status: 200 };
     }
-    if (answer.status !== 200) return false;
+    if (answer.status !== 200) {
+      this.#lastRefusal = JSON.stringify(answer);
+      return false;
+    }
     for (const [key, valueBytes] of writes)
       this.#record(key, { valueBytes, lease: this.#nextLeases.shift() });
     return true;
