@@ -101,6 +101,8 @@ const NOT_A_MEMBER = `${MESSAGE_START}"not a member"}`;
 
 /** The interval between two calls of `HealthMonitor.tick`. */
 export const REPORT_MS = 1000;
+/** A member also reports between two ticks if its headroom has changed by this share. */
+const REPORTED_HEADROOM_CHANGE = 1 / 8;
 /** A member's health report is ignored once it is this old, and the member then counts as unreachable. */
 const STALE_MS = 5000;
 /** A node is stalled when it has applied none of the entries that it lacks for this many ticks. */
@@ -149,6 +151,7 @@ export class HealthMonitor {
     readonly result: MemberDisk | null;
   } | null = null;
   #hasLoggedLackOfSpace = false;
+  #reportedHeadroomBytes = 0;
 
   constructor(host: HealthHost) {
     this.#host = host;
@@ -301,10 +304,11 @@ export class HealthMonitor {
     this.sendReport();
   }
 
-  /** Counts the size of applied log entries. If they have filled the disk, the other members are told at once. */
+  /** Counts the size of applied log entries. If they have used much of the headroom, the other members are told at once. */
   countApplied(bytes: number): void {
     this.#meter.countWritten(bytes);
-    this.#updateDisk((disk) => disk.countWritten(bytes));
+    this.#host.disk?.countWritten(bytes);
+    this.#reportChangedHeadroom();
     this.#haltIfChangesFillHeap();
   }
 
@@ -325,17 +329,18 @@ export class HealthMonitor {
 
   /** Measures this node's disk now; undefined without a data directory. */
   measureDisk(): DiskUse | undefined {
-    this.#updateDisk((disk) => disk.measure());
-    return this.#host.disk?.use;
+    this.#host.disk?.measure();
+    this.#reportChangedHeadroom();
+    return this.ownDisk;
   }
 
-  /** Sends a report at once if the update finds that the disk has become full, or has free space again. */
-  #updateDisk(update: (disk: DiskWatch) => void): void {
-    const { disk } = this.#host;
-    if (disk === null) return;
-    const wasFull = disk.use.isFull;
-    update(disk);
-    if (disk.use.isFull !== wasFull) this.sendReport();
+  /**
+   * Fast writes can use all headroom between two ticks. With a stale report, the leader would keep a history that does
+   * not fit here. This node would postpone its checkpoint until that no longer fits into the reserve.
+   */
+  #reportChangedHeadroom(): void {
+    const changeBytes = Math.abs((this.ownDisk?.headroomBytes ?? 0) - this.#reportedHeadroomBytes);
+    if (changeBytes > REPORTED_HEADROOM_CHANGE * this.#reportedHeadroomBytes) this.sendReport();
   }
 
   /** Returns the latest scrub that a member has reported. */
@@ -447,6 +452,7 @@ export class HealthMonitor {
     const { transport, replica } = this.#host;
     const { peers } = replica.raft.snapshot.context;
     const text = JSON.stringify({ report: this.#ownReport() });
+    this.#reportedHeadroomBytes = this.ownDisk?.headroomBytes ?? 0;
     for (const { id, isConnected } of transport.peers())
       if (isConnected && peers.includes(id)) transport.send(id, text);
   }
