@@ -28,7 +28,8 @@ export type JournalFiles = {
   clear(path: string, done: Done): void;
   /**
    * Appends to a cleared file. The caller waits for a callback before the next frame, and stops after a failure.
-   * @param onNoSpace is called instead of `done` if the file cannot grow. Nothing has been written then
+   * @param onNoSpace is called instead of `done` if the file cannot grow. It then has no part of the frame, and takes
+   *   no other frame until it is cleared
    */
   append(path: string, frame: Bytes, done: Done, onNoSpace: () => void): void;
 };

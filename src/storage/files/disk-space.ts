@@ -87,6 +87,20 @@ export class DiskSpace {
     };
   }
 
+  /**
+   * Whether a journal may grow by this size. It must leave the space of a full ballast, because only a flush can shrink
+   * it again, and the database may need that space for the flush.
+   */
+  canGrowJournal(bytes: number): boolean {
+    try {
+      const { totalBytes, availableBytes } = this.#statFileSystem();
+      return availableBytes + this.#fileSize(BALLAST_FILE) - bytes >= ballastBytesOf(totalBytes);
+    } catch {
+      // The directory is gone, or its device has failed. The write to the database reports that.
+      return false;
+    }
+  }
+
   /** Grows the ballast towards its full size, but leaves the space that recent writes have requested. */
   fillBallast(): void {
     if (this.#isFilling) return;
@@ -114,8 +128,8 @@ export class DiskSpace {
     this.#requestedBytes = 0;
     try {
       const { totalBytes, availableBytes } = this.#statFileSystem();
-      const targetBytes = Math.min(MAX_BALLAST_BYTES, Math.floor(reserveBytesOf(totalBytes) / 2));
-      const addedBytes = Math.min(targetBytes - this.#fileSize(BALLAST_FILE), availableBytes - keptFreeBytes);
+      const missingBytes = ballastBytesOf(totalBytes) - this.#fileSize(BALLAST_FILE);
+      const addedBytes = Math.min(missingBytes, availableBytes - keptFreeBytes);
       if (addedBytes > 0)
         await appendFile(join(this.#directory, BALLAST_FILE), Buffer.alloc(addedBytes), { mode: 0o600 });
     } catch {
@@ -151,6 +165,10 @@ export class DiskSpace {
 /** The space that a node leaves free on a file system of this size. */
 export function reserveBytesOf(totalBytes: number): number {
   return Math.min(RESERVE_BYTES.max, Math.max(RESERVE_BYTES.min, Math.floor(totalBytes / 4)));
+}
+
+function ballastBytesOf(totalBytes: number): number {
+  return Math.min(MAX_BALLAST_BYTES, Math.floor(reserveBytesOf(totalBytes) / 2));
 }
 
 /** The space that deletions may take until a checkpoint has freed their data: all available space, and half of the reserve. */

@@ -4,6 +4,7 @@ import {
   constants,
   fdatasync,
   fsync,
+  ftruncate,
   open,
   openSync,
   readFileSync,
@@ -41,8 +42,12 @@ const WRITE_FAILURE_KIND = IS_SYNCED_BY_WRITE ? 'sync' : 'io';
 
 type Done = (failure: DiskFailure | null) => void;
 /** What a journal needs to know of its file system. */
-type JournalSpace = Pick<DiskSpace, 'journalBytes' | 'ensureSpace'>;
-const UNLIMITED_SPACE: JournalSpace = { journalBytes: JOURNAL_BYTES.max, ensureSpace: async () => true };
+type JournalSpace = Pick<DiskSpace, 'journalBytes' | 'ensureSpace' | 'canGrowJournal'>;
+const UNLIMITED_SPACE: JournalSpace = {
+  journalBytes: JOURNAL_BYTES.max,
+  ensureSpace: async () => true,
+  canGrowJournal: () => true,
+};
 /** A storage engine with open files. `close` waits for running commits. */
 type OpenEngine = Engine<Uint8Array> & { close(): Promise<void> };
 
@@ -140,6 +145,10 @@ class DirectoryJournal implements JournalFiles {
     invariant(file !== undefined, 'a journal is cleared before its first frame', () => path);
     invariant(file.endOffset % PAGE_BYTES === 0, 'no two frames share a page');
     const { fd, endOffset: start } = file;
+    // The next batch gets the number of this frame, so no part of it may survive a crash.
+    const discardFrame = (): void => {
+      truncateDurably(fd, start).then(onNoSpace, (error) => done(toWriteFailure(path, error)));
+    };
     const writeFrom = (frameOffset: number): void => {
       file.endOffset = start + frame.length;
       write(
@@ -149,8 +158,9 @@ class DirectoryJournal implements JournalFiles {
         frame.length - frameOffset,
         start + frameOffset,
         (error, writtenBytes) => {
-          if (error !== null)
-            return done(toDiskFailure(path, error, isNoSpaceError(error) ? 'full' : WRITE_FAILURE_KIND));
+          // The database, the other journal or another program may have taken the space since the check.
+          if (error?.code === 'ENOSPC') return discardFrame();
+          if (error !== null) return done(toWriteFailure(path, error));
           if (frameOffset + writtenBytes < frame.length) return writeFrom(frameOffset + writtenBytes);
           if (IS_SYNCED_BY_WRITE) return done(null);
           fdatasync(fd, (syncError) =>
@@ -159,9 +169,9 @@ class DirectoryJournal implements JournalFiles {
         },
       );
     };
-    if (start + frame.length <= file.preallocatedBytes) writeFrom(0);
-    else
-      void this.#space.ensureSpace(frame.length).then((hasSpace) => (hasSpace ? writeFrom(0) : onNoSpace()));
+    if (start + frame.length <= file.preallocatedBytes || this.#space.canGrowJournal(frame.length))
+      writeFrom(0);
+    else onNoSpace();
   }
 
   async close(path: string): Promise<void> {
@@ -183,7 +193,7 @@ class DirectoryJournal implements JournalFiles {
 
 /**
  * Creates a file and fills it with zeros, because overwriting existing bytes makes a sync faster than extending the
- * file. On a full device the file stays shorter, and grows with each frame until no space is left.
+ * file. On a full device the file stays shorter.
  * @returns the size of the file
  */
 async function preallocate(path: string, space: JournalSpace): Promise<number> {
@@ -203,6 +213,11 @@ async function preallocate(path: string, space: JournalSpace): Promise<number> {
   await promisify(fdatasync)(fd);
   await promisify(close)(fd);
   return position;
+}
+
+async function truncateDurably(fd: number, bytes: number): Promise<void> {
+  await promisify(ftruncate)(fd, bytes);
+  await promisify(fdatasync)(fd);
 }
 
 /** Syncs a directory. Without this, a new file may have lost its name after a crash. */
@@ -233,6 +248,10 @@ export const ADVICE_BY_KIND = {
   // After a failed sync, Linux no longer knows which pages were not written. A second sync would report success.
   sync: 'the sync is not retried, because a second one cannot show what the first one lost; check the device and start the node again; it then verifies every acknowledged write',
 } as const;
+
+function toWriteFailure(path: string, error: NodeJS.ErrnoException): DiskFailure {
+  return toDiskFailure(path, error, isNoSpaceError(error) ? 'full' : WRITE_FAILURE_KIND);
+}
 
 function toDiskFailure(
   path: string,

@@ -91,7 +91,11 @@ describe('the engine of a directory', () => {
   it('commits to the database, in order, while its journal cannot grow', async () => {
     const prng = new Prng(2);
     const directory = join(root, 'data');
-    const space = { journalBytes: JOURNAL_BYTES.step, ensureSpace: async () => false };
+    const space = {
+      journalBytes: JOURNAL_BYTES.step,
+      ensureSpace: async () => false,
+      canGrowJournal: () => false,
+    };
     const engine = await openJournal(directory, await LmdbEngine.open(directory), space);
     const map = new Map<string, string>();
     for (let round = 0; round < 20; round += 1) {
