@@ -303,7 +303,9 @@ export class DiskContents<V> {
     const job = this.#checkpointJob;
     if (job === null) return;
     const { checkpoint, generation, table, changes, done, replacedVersions, removalKeys } = job;
-    const slices = this.countSlicesFor(draft);
+    // If large entries outran the checkpoints, each would be larger than the last, until one exceeded the disk's reserve.
+    const slicesForBytes = (PACE_FACTOR * draft.measureLog(this.#codec)) / SLICE_BYTES;
+    const slices = Math.max(this.countSlicesFor(draft), slicesForBytes);
     let bytes = 0;
     for (const change of changes.slice(job.writtenCount, job.writtenCount + slices * SLICE_ITEMS)) {
       this.isLagging = bytes >= Math.max(1, slices) * SLICE_BYTES;

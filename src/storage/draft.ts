@@ -4,6 +4,7 @@ import type { Key, Put } from './engine.ts';
 import type { Garbage } from './garbage.ts';
 import { itemKey, type KeyRange } from './keys.ts';
 import type { ObsoleteRecords } from './pinned-records.ts';
+import type { Codec } from './records.ts';
 import type { ItemChange } from './table.ts';
 
 export type DiskCallback = (failure: DiskFailure | null) => void;
@@ -82,6 +83,11 @@ export class Draft<V> {
   /** The number of log entries in the batch. */
   get entryCount(): number {
     return this.#logRecords.reduce((sum, { first, last }) => sum + last - first + 1, 0);
+  }
+
+  /** The size of the log entries in the batch. */
+  measureLog(codec: Codec<V>): number {
+    return this.#logRecords.reduce((sum, { put: [, value] }) => sum + codec.sizeOf(value!), 0);
   }
 
   dropLog(): void {

@@ -69,6 +69,20 @@ describe('a checkpoint that takes many commits', () => {
     expect(Math.max(...commit.mock.calls.map(([puts]) => puts.length))).toBeLessThan(MANY);
   });
 
+  it('ends before large entries have added as much to the log', () => {
+    const { engine, disk } = begun();
+    const onDurable = vi.fn();
+    disk.checkpoint(at(2), toChanges(items('x'.repeat(50_000), 0, 100)), onDurable);
+    const op = { type: 'write', key: 'a', value: 'x'.repeat(1_000_000) };
+    const entry = { term: 1, op, origin: null, number: 0, bytes: op.value.length };
+    for (let from = 4; from < 9; from += 1) {
+      disk.write({ type: 'persist', hardState: null, log: { from, entries: [entry] } });
+      disk.sync(() => {});
+      engine.complete();
+    }
+    expect(onDurable).toHaveBeenCalledWith(null);
+  });
+
   it('lets a reader of the previous checkpoint yield while it skips the new items', () => {
     const { engine, disk } = begun();
     const reader = disk.openSnapshot()!;
