@@ -23,7 +23,7 @@ const SCRUB_PACING = { records: 25, sliceMs: 4, pauseMs: 20 } as const;
 /** The space that a data directory takes on its file system. */
 export type DirectorySpace = Pick<DurableDirectory, 'measure' | 'fillBallast' | 'shrink'> & {
   /** Resolves when the database has dropped the records that the latest checkpoint has replaced or deleted. */
-  dropGarbage(): Promise<void>;
+  dropGarbage(): Promise<DiskFailure | null>;
 };
 
 /** The storage of a real node: a directory, or memory that is lost when the process ends. */
@@ -98,13 +98,13 @@ export async function directoryStorage(
     }
     if (result !== false) warn(`${path}: ${result.text}`);
   }
-  async function dropGarbage(): Promise<void> {
-    if (disk === null || isClosed) return;
+  async function dropGarbage(): Promise<DiskFailure | null> {
+    if (disk === null || isClosed) return null;
     await syncDisk(disk);
     const isGarbageTaken = disk.markGarbage();
     while (!isGarbageTaken() && !isClosed) await pause(SCRUB_PACING.pauseMs);
     await syncDisk(disk);
-    await flush();
+    return flush();
   }
   return {
     identity: recoveredState.superblock?.identity ?? null,

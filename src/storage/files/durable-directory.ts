@@ -1,5 +1,6 @@
 import { rmSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
+import type { DiskFailure } from '../../runtime/ports.ts';
 import { formatBytes } from '../../util/format.ts';
 import type { Engine } from '../engine.ts';
 import { ChecksumCodec } from '../records.ts';
@@ -16,7 +17,7 @@ export type DurableDirectory = {
   /** @see DiskSpace.fillBallast */
   fillBallast(): void;
   /** Moves all committed batches from the journal to the database. The pages of removed records are then unused. */
-  flush(): Promise<void>;
+  flush(): Promise<DiskFailure | null>;
   /**
    * Returns the unused pages of the database to the file system.
    * @throws Error if the file system has no space for a copy of the used pages
@@ -65,7 +66,7 @@ export async function openDirectory(
         // A copy of the database may need the space of the ballast for a long time.
         if (runningShrinks === 0) space.fillBallast();
       },
-      flush: () => new Promise((resolveFlush) => engine.flush(() => resolveFlush())),
+      flush: () => new Promise((resolveFlush) => engine.flush(resolveFlush)),
       async shrink() {
         runningShrinks += 1;
         await shrinkDatabase(openDatabase, space).finally(() => {

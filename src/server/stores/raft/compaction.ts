@@ -86,7 +86,9 @@ export class Compactor {
     }
     // The records that a backup or a snapshot transfer still reads become garbage only when it ends.
     const isComplete = !this.#disk.pinnedBytes;
-    await this.#space.dropGarbage();
+    const failure = await this.#space.dropGarbage();
+    // A full cluster accepts no write that would reveal the failure.
+    if (failure !== null && !this.#isStopped) this.#replica.halt(failure.text);
     if (isComplete) this.#reclaimedIndex = commitIndex;
     return true;
   }

@@ -90,7 +90,7 @@ class Host {
           measure: () => this.#measure(),
           fillBallast() {},
           async shrink() {},
-          async dropGarbage() {},
+          dropGarbage: async () => null,
         },
         transport: {
           ...NO_PEERS,

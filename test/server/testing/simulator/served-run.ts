@@ -212,6 +212,6 @@ function simulateSpace(host: SimulatedHost): DirectorySpace {
     },
     fillBallast() {},
     async shrink() {},
-    async dropGarbage() {},
+    dropGarbage: async () => null,
   };
 }
