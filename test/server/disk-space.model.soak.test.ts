@@ -22,6 +22,7 @@ const TENANTS = 8;
 const KEYS_PER_SIZE = 15_000;
 /** The limits of one transaction. */
 const BATCH = { keys: 128, bytes: 400_000 };
+const LARGE_BATCH_BYTES = 900_000;
 /** What the rule counts for a lease. */
 const LEASE_BYTES = 100;
 const TTL_MS = 3_600_000;
@@ -59,13 +60,12 @@ class SpaceModel {
 
   /**
    * Writes new keys until the cluster is full, and they take more than a third of a disk.
+   * @param order that of the names of the keys
    * @param chooseValueBytes is called again after each `KEYS_PER_SIZE` keys
    * @param writesPerKey each new key is followed by overwrites of other keys, up to this many writes in all
    */
-  async fill(chooseValueBytes: () => number, writesPerKey = 1): Promise<void> {
+  async fill(order: 'ascending' | 'random', chooseValueBytes: () => number, writesPerKey = 1): Promise<void> {
     let valueBytes = chooseValueBytes();
-    // Keys arrive in the order of their names, or at random.
-    const order = this.#prng.pick(['ascending', 'random']);
     this.#phases.push(`fill with ${valueBytes} bytes, ${order}`);
     let writeCount = 0;
     const createWrite = (): Write => {
@@ -121,8 +121,18 @@ class SpaceModel {
     }
   }
 
-  async changeLeader(): Promise<void> {
-    const to = this.#prng.pick([...this.#diskBytes.keys()]);
+  /** Lets concurrent clients write all keys again and again, with the same values, in the largest transactions. */
+  async rewrite(clientCount: number, totalBytes: number): Promise<void> {
+    this.#phases.push(`${clientCount} clients rewrite ${totalBytes} bytes`);
+    const originals = Array.from(this.#keys, ([key, { valueBytes }]): Write => [key, valueBytes]);
+    const runClient = async () => {
+      for (let written = 0; written < totalBytes / clientCount; written += LARGE_BATCH_BYTES)
+        await this.#write([...new Map(createBatch(() => this.#prng.pick(originals), LARGE_BATCH_BYTES))]);
+    };
+    await Promise.all(Array.from({ length: clientCount }, runClient));
+  }
+
+  async changeLeader(to: string): Promise<void> {
     this.#phases.push(`${to} leads`);
     await expect.poll(() => this.#ask('POST', '/leader', { to }), PATIENCE).toMatchObject({ status: 200 });
     this.#leader = to;
@@ -243,9 +253,9 @@ function countBytes(key: string, stored: StoredKey | undefined): number {
   return (stored.lease === undefined ? 1 : 2) * key.length + stored.valueBytes;
 }
 
-function createBatch(createWrite: () => Write): Write[] {
+function createBatch(createWrite: () => Write, batchBytes = BATCH.bytes): Write[] {
   const writes: Write[] = [];
-  for (let bytes = 0; writes.length < BATCH.keys && bytes < BATCH.bytes; ) {
+  for (let bytes = 0; writes.length < BATCH.keys && bytes < batchBytes; ) {
     const write = createWrite();
     writes.push(write);
     bytes += write[1];
@@ -280,18 +290,36 @@ it.for(SEEDS)(
     const smallMib = prng.pick([48, 56, 64]);
     // The small disks are always needed for a majority.
     const sizesMib = prng.pick([[2 * smallMib, smallMib], [smallMib], [2 * smallMib, smallMib, smallMib]]);
-    const model = (await startCluster(prng, sizesMib)) ?? skip('this user may not mount a file system');
+    const chooseLeader = () => `n${1 + prng.below(sizesMib.length)}`;
+    // The number of writes in a phase depends on timing. They draw from forks, so that a seed repeats its phases.
+    const model =
+      (await startCluster(prng.fork(), sizesMib)) ?? skip('this user may not mount a file system');
     for (let round = 0; round < 3; round += 1) {
-      await model.changeLeader();
+      await model.changeLeader(chooseLeader());
       model.useLeases(prng.pick([0, 10, 200]));
-      await model.fill(() => prng.pick(VALUE_BYTES));
-      await model.changeLeader();
+      const sizePrng = prng.fork();
+      await model.fill(prng.pick(['ascending', 'random']), () => sizePrng.pick(VALUE_BYTES));
+      await model.changeLeader(chooseLeader());
       await model.revokeLeases(3);
       await model.deleteDownTo(prng.pick([0.15, 0.3, 0.32]));
       await model.expectSpace();
       if (prng.chance(0.5)) await model.overwrite((smallMib * MIB) / 2);
       model.expectFilesLevelledOff();
     }
+    await model.expectSameKeys();
+  },
+);
+
+it.for([100_000, 15_000, 6000])(
+  'a small follower of a large leader keeps up with concurrent overwrites of %i bytes',
+  async (valueBytes, { skip }) => {
+    const model =
+      (await startCluster(new Prng(1), [2000, 48])) ?? skip('this user may not mount a file system');
+    await model.changeLeader('n1');
+    await model.fill('random', () => valueBytes);
+    await model.deleteDownTo(0.32);
+    await model.rewrite(4, 256 * MIB);
+    await model.expectSpace();
     await model.expectSameKeys();
   },
 );
@@ -306,7 +334,7 @@ it.for([
   async ({ valueBytes, writesPerKey, keysPerLease }, { skip }) => {
     const model = (await startCluster(new Prng(1), [48])) ?? skip('this user may not mount a file system');
     model.useLeases(keysPerLease);
-    await model.fill(() => valueBytes, writesPerKey);
+    await model.fill('random', () => valueBytes, writesPerKey);
     model.expectFilesLevelledOff();
     await model.expectSameKeys();
   },

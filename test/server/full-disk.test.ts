@@ -1,5 +1,5 @@
 import { spawnSync } from 'node:child_process';
-import { mkdirSync, readdirSync, rmSync, statfsSync, writeFileSync } from 'node:fs';
+import { mkdirSync, readdirSync, rmSync, statfsSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { finished } from 'node:stream/promises';
 import { setTimeout } from 'node:timers/promises';
@@ -9,7 +9,10 @@ import { connect } from '../../src/client/index.ts';
 import { adminCommand } from '../../src/server/cli/admin.ts';
 import { startNode } from '../../src/server/index.ts';
 import { BackupReader } from '../../src/server/routes/backup-file.ts';
+import { HealthMonitor } from '../../src/server/stores/raft/health.ts';
+import type { Engine } from '../../src/storage/engine.ts';
 import { DiskSpace } from '../../src/storage/files/disk-space.ts';
+import { openJournal } from '../../src/storage/files/journal-file.ts';
 import { LmdbEngine } from '../../src/storage/files/lmdb-engine.ts';
 import { runCommand } from '../support/command.ts';
 import { SOAK, soakOnly } from '../support/more.ts';
@@ -677,6 +680,94 @@ it('a commit uses the ballast if another program fills the disk after the check 
   const value = Buffer.alloc(MIB, 'x');
   expect(await new Promise((done) => engine.commit([['a', value]], done))).toBeNull();
   expect(value.equals(engine.get('a')!)).toBe(true);
+});
+
+it('a leader learns between two periodic reports that a follower has less space', async ({ skip }) => {
+  const cluster = await EmbeddedCluster.plan(['n1', 'n2']);
+  if (mountSmallDisk(cluster, 'n2', 48) === null) skip('this user may not mount a file system');
+  await Promise.all(['n1', 'n2'].map((id) => cluster.run(id, '--election-timeout-ms', '1500')));
+  const succeed = (method: string, path: string, body: string) =>
+    expect.poll(() => ask(cluster.url('n1'), method, path, body), PATIENCE).toMatchObject({ status: 200 });
+  await succeed('POST', '/leader', '{"to":"n1"}');
+  const tick = vi.spyOn(HealthMonitor.prototype, 'tick').mockImplementation(() => {});
+  onTestFinished(() => tick.mockRestore());
+  const readHeadroom = () => cluster.node('n1').health().members[1]?.disk?.roomBytes;
+
+  for (let key = 0; (readHeadroom() ?? 48 * MIB) > 24 * MIB; key += 1)
+    await succeed('PUT', `/kv/${key}`, VALUE);
+
+  expect(readHeadroom()).toBeGreaterThan(0);
+});
+
+it('a full node stops if it cannot write the removal of its garbage', async ({ skip }) => {
+  const cluster = await EmbeddedCluster.plan(['n1']);
+  const root = mountSmallDisk(cluster, 'n1') ?? skip('this user may not mount a file system');
+  await cluster.run('n1');
+  await cluster.ready('n1');
+  const commit = vi.spyOn(LmdbEngine.prototype, 'commit');
+  commit.mockImplementation((_, done) => done({ kind: 'io', text: 'planted' }));
+  onTestFinished(() => commit.mockRestore());
+
+  writeFileSync(join(root, 'other'), Buffer.alloc(15 * MIB));
+
+  await expect.poll(() => cluster.failure('n1'), PATIENCE).toBe('planted');
+});
+
+describe('a journal', () => {
+  const value = Buffer.alloc(MIB, 'x');
+  const put = (engine: Engine<Uint8Array>, key: string) =>
+    new Promise((done) => engine.commit([[key, value]], done));
+
+  async function open(root: string) {
+    const space = new DiskSpace(root);
+    space.fillBallast();
+    const database = await LmdbEngine.open(root);
+    database.beforeCommit = (bytes) => space.ensureSpace(bytes);
+    return { space, database, engine: await openJournal(root, database, space) };
+  }
+
+  async function expectStored(root: string, keys: readonly string[]): Promise<void> {
+    const { engine } = await open(root);
+    const stored = [...engine.range('a', 'z')].filter(([, bytes]) => value.equals(bytes));
+    await engine.close();
+    expect(stored.map(([key]) => key)).toEqual(keys);
+  }
+
+  it('leaves a slow database the space for its flush', async ({ skip }) => {
+    const cluster = await EmbeddedCluster.plan([]);
+    const root = mountSmallDisk(cluster, 'n1') ?? skip('this user may not mount a file system');
+    writeFileSync(join(root, 'other'), Buffer.alloc(17 * MIB));
+    const { space, database, engine } = await open(root);
+    database.beforeCommit = (bytes) => setTimeout(100).then(() => space.ensureSpace(bytes));
+    const keys = [...'abcdefgh'];
+
+    for (const key of keys) expect(await put(engine, key)).toBeNull();
+
+    await engine.close();
+    await expectStored(root, keys);
+  });
+
+  it('hands a batch to the database if the disk fills up after the check for space', async ({ skip }) => {
+    const cluster = await EmbeddedCluster.plan([]);
+    const root = mountSmallDisk(cluster, 'n1') ?? skip('this user may not mount a file system');
+    const { space, database, engine } = await open(root);
+    await expect.poll(() => statSync(join(root, 'journal.1')).size).toBe(space.journalBytes);
+    vi.spyOn(space, 'canGrowJournal').mockImplementationOnce(() => {
+      writeFileSync(join(root, 'other'), Buffer.alloc(availableBytes(root)));
+      return true;
+    });
+    let remainingBytes: number | undefined;
+    database.beforeCommit = (bytes) => {
+      remainingBytes ??= statSync(join(root, 'journal.0')).size;
+      return space.ensureSpace(bytes);
+    };
+
+    for (const key of ['a', 'b']) expect(await put(engine, key)).toBeNull();
+
+    expect(remainingBytes, 'the part of the frame that a crash could leave').toBe(0);
+    await engine.close();
+    await expectStored(root, ['a', 'b']);
+  });
 });
 
 it('a commit that changes more pages than the disk can copy at once is written in parts', async ({
