@@ -62,7 +62,8 @@ export class Compactor {
    */
   async compact(): Promise<Compaction> {
     const beforeBytes = this.#space.measure().fileBytes;
-    if (!(await this.#reclaim())) throw unavailable('this node needs a leader to take a checkpoint');
+    const obstacle = await this.#reclaim();
+    if (obstacle !== null) throw unavailable(obstacle);
     await this.#space.shrink().catch((error) => {
       throw operationFailed({ code: ERROR.abort, text: `nothing was compacted: ${messageOf(error)}` });
     });
@@ -74,15 +75,15 @@ export class Compactor {
     this.#isStopped = true;
   }
 
-  /** Takes a checkpoint, and then drops the garbage records. Returns false if no checkpoint could be taken. */
-  async #reclaim(): Promise<boolean> {
+  /** Takes a checkpoint, and then drops the garbage records. Returns null, or why that has failed. */
+  async #reclaim(): Promise<string | null> {
     const { commitIndex } = this.#context;
     let endMs = monotonicMs() + LEADER_MS;
     if (!this.#hasCheckpointAt(commitIndex)) this.#replica.requestCheckpoint();
     while (!this.#hasCheckpointAt(commitIndex)) {
       await pause(POLL_MS);
       if (this.#context.snapshots.checkpointing !== null) endMs = monotonicMs() + LEADER_MS;
-      if (this.#isStopped || monotonicMs() > endMs) return false;
+      if (this.#isStopped || monotonicMs() > endMs) return 'this node needs a leader to take a checkpoint';
     }
     // The records that a backup or a snapshot transfer still reads become garbage only when it ends.
     const isComplete = !this.#disk.pinnedBytes;
@@ -90,7 +91,7 @@ export class Compactor {
     // A full cluster accepts no write that would reveal the failure.
     if (failure !== null && !this.#isStopped) this.#replica.halt(failure.text);
     if (isComplete) this.#reclaimedIndex = commitIndex;
-    return true;
+    return failure?.text ?? null;
   }
 
   #hasCheckpointAt(index: number): boolean {
