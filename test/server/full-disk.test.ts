@@ -12,6 +12,7 @@ import { BackupReader } from '../../src/server/routes/backup-file.ts';
 import { HealthMonitor } from '../../src/server/stores/raft/health.ts';
 import type { Engine } from '../../src/storage/engine.ts';
 import { DiskSpace } from '../../src/storage/files/disk-space.ts';
+import { openDirectory } from '../../src/storage/files/durable-directory.ts';
 import { openJournal } from '../../src/storage/files/journal-file.ts';
 import { LmdbEngine } from '../../src/storage/files/lmdb-engine.ts';
 import { runCommand } from '../support/command.ts';
@@ -747,12 +748,32 @@ describe('a journal', () => {
     await expectStored(root, keys);
   });
 
+  it('uses the ballast rather than wait for a defragmentation', async ({ skip }) => {
+    const cluster = await EmbeddedCluster.plan([]);
+    const root = mountSmallDisk(cluster, 'n1') ?? skip('this user may not mount a file system');
+    writeFileSync(join(root, 'other'), Buffer.alloc(20 * MIB));
+    const directory = await openDirectory(join(root, 'n1'));
+    directory.fillBallast();
+    const keys = ['a', 'b'];
+    // The defragmentation opens its copy while it still blocks the commits to the database.
+    const openCopy = vi.spyOn(LmdbEngine, 'open').mockImplementationOnce(async (folder) => {
+      openCopy.mockRestore();
+      for (const key of keys) expect(await put(directory.engine, key)).toBeNull();
+      return LmdbEngine.open(folder);
+    });
+
+    await directory.shrink();
+
+    await directory.close();
+    await expectStored(join(root, 'n1'), keys);
+  });
+
   it('hands a batch to the database if the disk fills up after the check for space', async ({ skip }) => {
     const cluster = await EmbeddedCluster.plan([]);
     const root = mountSmallDisk(cluster, 'n1') ?? skip('this user may not mount a file system');
     const { space, database, engine } = await open(root);
     await expect.poll(() => statSync(join(root, 'journal.1')).size).toBe(space.journalBytes);
-    vi.spyOn(space, 'canGrowJournal').mockImplementationOnce(() => {
+    vi.spyOn(space, 'ensureJournalSpace').mockImplementationOnce(async () => {
       writeFileSync(join(root, 'other'), Buffer.alloc(availableBytes(root)));
       return true;
     });

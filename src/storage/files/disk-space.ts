@@ -41,6 +41,8 @@ export const SMALL_FILES_BYTES = MIB / 4;
  * The ballast changes in the thread pool, because a write to a frozen file system blocks its thread.
  */
 export class DiskSpace {
+  /** While a copy of the database is written, it and the journals may use the ballast. */
+  runningShrinks = 0;
   readonly #directory: string;
   #journalBytes: number | undefined;
   #isFull = false;
@@ -88,10 +90,12 @@ export class DiskSpace {
   }
 
   /**
-   * Whether a journal may grow by this size. It must leave the space of a full ballast, because only a flush can shrink
-   * it again, and the database may need that space for the flush.
+   * Returns whether a journal may grow by this size. It must leave the space of a full ballast, because only a flush
+   * shrinks it again, and the database may need that space for the flush. A defragmentation is the exception: a refused
+   * batch would have to wait for its end, which frees space anyway.
    */
-  canGrowJournal(bytes: number): boolean {
+  async ensureJournalSpace(bytes: number): Promise<boolean> {
+    if (this.runningShrinks > 0) return this.ensureSpace(bytes);
     try {
       const { totalBytes, availableBytes } = this.#statFileSystem();
       return availableBytes + this.#fileSize(BALLAST_FILE) - bytes >= ballastBytesOf(totalBytes);
@@ -103,7 +107,7 @@ export class DiskSpace {
 
   /** Grows the ballast towards its full size, but leaves the space that recent writes have requested. */
   fillBallast(): void {
-    if (this.#isFilling) return;
+    if (this.#isFilling || this.runningShrinks > 0) return;
     this.#isFilling = true;
     this.#latest = this.#latest.then(() => this.#fill());
   }

@@ -58,19 +58,15 @@ export async function openDirectory(
     // The names of the files are synced where they are created. This syncs the name of the directory itself.
     await syncDirectory(dirname(resolve(directory)));
     const openDatabase = database;
-    let runningShrinks = 0;
     return {
       engine,
       measure: () => space.measure(openDatabase.usedBytes, engine.journaledBytes),
-      fillBallast() {
-        // A copy of the database may need the space of the ballast for a long time.
-        if (runningShrinks === 0) space.fillBallast();
-      },
+      fillBallast: () => space.fillBallast(),
       flush: () => new Promise((resolveFlush) => engine.flush(resolveFlush)),
       async shrink() {
-        runningShrinks += 1;
+        space.runningShrinks += 1;
         await shrinkDatabase(openDatabase, space).finally(() => {
-          runningShrinks -= 1;
+          space.runningShrinks -= 1;
         });
       },
       async close() {

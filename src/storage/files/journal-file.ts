@@ -42,11 +42,11 @@ const WRITE_FAILURE_KIND = IS_SYNCED_BY_WRITE ? 'sync' : 'io';
 
 type Done = (failure: DiskFailure | null) => void;
 /** What a journal needs to know of its file system. */
-type JournalSpace = Pick<DiskSpace, 'journalBytes' | 'ensureSpace' | 'canGrowJournal'>;
+type JournalSpace = Pick<DiskSpace, 'journalBytes' | 'ensureSpace' | 'ensureJournalSpace'>;
 const UNLIMITED_SPACE: JournalSpace = {
   journalBytes: JOURNAL_BYTES.max,
   ensureSpace: async () => true,
-  canGrowJournal: () => true,
+  ensureJournalSpace: async () => true,
 };
 /** A storage engine with open files. `close` waits for running commits. */
 type OpenEngine = Engine<Uint8Array> & { close(): Promise<void> };
@@ -169,9 +169,10 @@ class DirectoryJournal implements JournalFiles {
         },
       );
     };
-    if (start + frame.length <= file.preallocatedBytes || this.#space.canGrowJournal(frame.length))
-      writeFrom(0);
-    else onNoSpace();
+    if (start + frame.length <= file.preallocatedBytes) return writeFrom(0);
+    void this.#space
+      .ensureJournalSpace(frame.length)
+      .then((hasSpace) => (hasSpace ? writeFrom(0) : onNoSpace()));
   }
 
   async close(path: string): Promise<void> {

@@ -94,7 +94,7 @@ describe('the engine of a directory', () => {
     const space = {
       journalBytes: JOURNAL_BYTES.step,
       ensureSpace: async () => false,
-      canGrowJournal: () => false,
+      ensureJournalSpace: async () => false,
     };
     const engine = await openJournal(directory, await LmdbEngine.open(directory), space);
     const map = new Map<string, string>();
