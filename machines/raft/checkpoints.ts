@@ -133,16 +133,20 @@ export function persistCompaction({ log, decided }: RaftContext): readonly RaftE
  */
 function compactionPoint(
   { log, settings, progress }: RaftContext,
-  { index, items = 0, freeBytes = settings.retainedBytes }: EventOf<RaftEvent, 'checkpoint.durable'>,
+  event: EventOf<RaftEvent, 'checkpoint.durable'>,
   tailStart: number,
 ): number {
+  const { index, items = 0, isFreeingSpace = false, freeBytes = settings.retainedBytes } = event;
   const retainedBytes = Math.min(settings.retainedBytes, freeBytes);
   let firstRetained = tailStart;
-  for (const { active, grace, match, snapshot } of Object.values(progress)) {
+  for (const { active, wasActive, grace, match, snapshot } of Object.values(progress)) {
     const firstMissing = (snapshot === null ? match : snapshot.checkpoint.index) + 1;
     if (firstMissing >= firstRetained) continue;
+    // A backlog has the data that is being freed. A follower would store all of it again during the replay.
+    const hasGrace = grace > 0 && (!isFreeingSpace || wasActive || snapshot !== null);
+    if (isFreeingSpace && !active && !hasGrace) continue;
     const lowestRetainable =
-      active || grace > 0
+      active || hasGrace
         ? findTailStart(log, index, MAX_RETAINED_ENTRIES, retainedBytes)
         : findTailStart(
             log,

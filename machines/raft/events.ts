@@ -309,13 +309,14 @@ export type RaftEvent =
   | { readonly type: 'checkpoint.requested' }
   /**
    * The checkpoint at `index` is durable. The more `items` it has, the more log a leader keeps for a follower that is
-   * down. Without them it keeps none. With `freeBytes`, the node has a disk with that much space. The log for
-   * followers is then limited to it, and evicted from memory.
+   * down. With `isFreeingSpace` it keeps none, and a silent follower counts as down sooner. With `freeBytes`, the node
+   * has a disk with that much space. The log for followers is then limited to it, and evicted from memory.
    */
   | {
       readonly type: 'checkpoint.durable';
       readonly index: number;
       readonly items?: number;
+      readonly isFreeingSpace?: boolean;
       readonly freeBytes?: number;
     }
   /** The checkpoint at `index` was not written, because the disk has no space for it. */

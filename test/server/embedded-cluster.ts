@@ -161,6 +161,16 @@ export class EmbeddedCluster {
       );
   }
 
+  /** Like `withholdLog`, but heartbeats pass. The leader then takes the follower for slow, and keeps its backlog. */
+  withholdEntries(id: string): void {
+    const node = this.node(id);
+    node.deliver = (messages) =>
+      deliver.call(
+        node,
+        messages.filter((message) => message.type !== 'append.request' || message.entries.length === 0),
+      );
+  }
+
   heal(): void {
     for (const { node } of this.#nodes.values())
       if (node !== undefined) Object.assign(node, { receive, deliver });

@@ -472,6 +472,54 @@ describe.runIf(SOAK)('a member that has no disk space for a deletion that it has
   });
 });
 
+// The compaction once kept the member's backlog. It replayed that, and stopped when an intermediate state filled its disk.
+it.for(['overwritten', ...soakOnly('deleted')])(
+  'a small member catches up although the others have written and %s more than its disk holds',
+  async (fate, { skip }) => {
+    const ids = ['n1', 'n2', 'n3'];
+    const cluster = await EmbeddedCluster.plan(ids);
+    if (mountSmallDisk(cluster, 'n3', 48) === null) skip('this user may not mount a file system');
+    const succeed = (id: string, method: string, path: string, body?: unknown) =>
+      expect.poll(() => cluster.ask(id, method, path, body), PATIENCE).toMatchObject({ status: 200 });
+    // These keys take almost a third of the small disk.
+    const keys = Array.from({ length: 32 }, (_, key) => key);
+    const createValue = (key: number, round: number) => `${key} ${round}`.padEnd(500_000, '.');
+    const writeAll = async (prefix: string, round: number) => {
+      for (const key of keys) await succeed('n1', 'PUT', `/kv/${prefix}${key}`, createValue(key, round));
+    };
+    const start = (id: string) => cluster.run(id, '--election-timeout-ms', '2500');
+    const readProgress = () => cluster.node('n1').replica.raft.snapshot.context.progress.n3;
+    // The leader keeps the backlog of a slow follower for a while after it has gone. That must outlast a busy machine.
+    cluster.settings = { graceChecks: 1000 };
+    await Promise.all(ids.map(start));
+    await succeed('n1', 'POST', '/leader', { to: 'n1' });
+    await writeAll('kept/', 0);
+    await succeed('n3', 'GET', '/kv/kept/31');
+
+    cluster.withholdEntries('n3');
+    for (const key of keys.slice(0, 16)) await succeed('n1', 'PUT', `/kv/kept/${key}`, createValue(key, 0));
+    await expect.poll(() => readProgress()?.grace, PATIENCE).toBeGreaterThan(0);
+    await cluster.stop('n3');
+    await expect.poll(() => readProgress(), PATIENCE).toMatchObject({ active: false, wasActive: false });
+    for (const round of [1, 2]) await writeAll(fate === 'deleted' ? `gone/${round}/` : 'kept/', round);
+    await writeAll('kept/', 3);
+    await succeed('n1', 'DELETE', '/kv?prefix=gone/');
+    await succeed('n1', 'POST', '/compact', {});
+    await cluster.stop('n2');
+    await start('n3');
+
+    const writeOrFail = async () =>
+      cluster.failure('n3') ?? (await cluster.ask('n1', 'PUT', '/kv/a', 1)).status;
+    await expect.poll(writeOrFail, PATIENCE).not.toBeOneOf([503, 504]);
+    expect(await writeOrFail()).toBe(200);
+    await succeed('n3', 'GET', '/kv/a');
+    const stored = cluster.node('n3').keys.scan({ from: 'gone/', to: null });
+    expect(new Map(Array.from(stored, ({ key, value }) => [key, value]))).toEqual(
+      new Map(keys.map((key) => [`kept/${key}`, createValue(key, 3)])),
+    );
+  },
+);
+
 describe.runIf(SOAK)('a member that has no disk space for a snapshot beside its old state', () => {
   it.for(['more space', 'an empty directory'])('stops, and recovers with %s', async (remedy, { skip }) => {
     const ids = ['n1', 'n2', 'n3'];

@@ -187,7 +187,8 @@ export class Applier {
     const event = {
       type: 'checkpoint.durable',
       index,
-      ...(!this.#isFreeingSpace && { items }),
+      items,
+      ...(this.#isFreeingSpace && { isFreeingSpace: true }),
       ...(this.#host.ports.disk.readEntry && { freeBytes: this.#measureFreeBytes() }),
     } as const;
     this.#isFreeingSpace = false;

@@ -165,14 +165,14 @@ describe('Paper section 7: log truncation after a snapshot', () => {
     { items: 40, retainedBytes: 400, base: 2 },
   ])(
     'a leader keeps entries for a follower that is down only if the state is much larger, and they fit: %o',
-    ({ items, retainedBytes, freeBytes, base }) => {
+    ({ retainedBytes, base, ...sizes }) => {
       const chart = servingLeader({ settings: { ...OFTEN.settings, retainedBytes } });
       chart.step({ type: 'quorum.timeout' });
       chart.step(proposal({ from: 'a', term: 1 }, write(1), write(2)));
       chart.endTurn();
       acknowledgeAll(chart, ['c']);
       chart.endTurn();
-      chart.completeCheckpoint(items, freeBytes);
+      chart.completeCheckpoint(sizes);
       expect(chart.context.log.base.index).toBe(base);
     },
   );
@@ -200,6 +200,31 @@ describe('Paper section 7: log truncation after a snapshot', () => {
     far.completeCheckpoint();
     const { base } = far.context.log;
     expect(base.index).toBe((far.context.snapshots.checkpoint?.index ?? 0) - 1);
+  });
+
+  it.each([
+    { silentChecks: 1, isFreeingSpace: false, keeps: true },
+    { silentChecks: 0, isFreeingSpace: true, keeps: true },
+    { silentChecks: 1, isFreeingSpace: true, keeps: false },
+  ])('a leader that frees space drops the backlog of a slow follower once it is silent: %o', (given) => {
+    const { silentChecks, isFreeingSpace, keeps } = given;
+    const chart = servingLeader({ settings: { ...OFTEN.settings, retainedBytes: 10_000 } });
+    const beginCheckpoint = () => {
+      const first = chart.context.log.length;
+      chart.step(proposal({ from: 'a', term: 1, first }, write(1), write(2), write(3)));
+      chart.endTurn();
+      acknowledgeAll(chart, ['c']);
+      chart.endTurn();
+    };
+    beginCheckpoint();
+    chart.completeCheckpoint();
+    for (let checks = 0; checks <= silentChecks; checks += 1) {
+      chart.step({ type: 'quorum.timeout' });
+      acknowledgeAll(chart, ['c']);
+    }
+    beginCheckpoint();
+    chart.completeCheckpoint({ items: 1000, isFreeingSpace });
+    expect(chart.context.log.base.index === 1).toBe(keeps);
   });
 
   it('a leader does not keep entries for a follower that has not responded lately', () => {
@@ -338,6 +363,17 @@ describe('Paper figure 13: sending a snapshot', () => {
     chart.completeCheckpoint();
     expect(chart.context.log.base.index).toBe(5);
     expect(effectsOf(chart.step({ type: 'quorum.timeout' }), 'snapshot.end')).toMatchObject([{ to: 'b' }]);
+  });
+
+  it('keeps them even if the leader frees space meanwhile', () => {
+    const chart = sendingLeader({ settings: { checkpointEntries: 3, trailingEntries: 0, graceChecks: 3 } });
+    chart.endTurn();
+    for (let checks = 0; checks < 2; checks += 1) {
+      chart.step({ type: 'quorum.timeout' });
+      acknowledgeAll(chart, ['c']);
+    }
+    chart.completeCheckpoint({ isFreeingSpace: true });
+    expect(chart.context.log.base.index).toBe(5);
   });
 
   it('a follower that does not respond gets heartbeats, and no chunks until it responds', () => {
