@@ -24,6 +24,11 @@ const MAX_LENGTH = 8 * 1024 * 1024;
 const STREAM_AFTER_MS = 100;
 /** The maximum number of concurrent actor reads in one batch. This bounds memory, because one actor can be 12 MB. */
 const ACTOR_READS = 16;
+/**
+ * So many key reads of a batch run first. If their responses fill it, the node does not load the other values. Those
+ * form a single group, because each group needs its own confirmation from a quorum.
+ */
+const FIRST_KEY_READS = 32;
 /** The headers that each call in a batch may set. All others, such as credentials, come from the batch request. */
 export const CALL_HEADERS: readonly string[] = [
   'idempotency-key',
@@ -87,7 +92,8 @@ export function addBatchRoute(routes: RouteContext, ports: BatchPorts): void {
     let mayWrite = false;
     let length = 0;
     let isFull = false;
-    const runInGroup = createGroupRunner(ACTOR_READS);
+    const runActorRead = createGroupRunner(ACTOR_READS, ACTOR_READS);
+    const runKeyRead = createGroupRunner(FIRST_KEY_READS, MAX_CALLS);
     const carryOut = async (given: unknown): Promise<JsonText> => {
       const callReply = new CallReply();
       let found: ReturnType<typeof routeCall> | undefined;
@@ -100,7 +106,8 @@ export function addBatchRoute(routes: RouteContext, ports: BatchPorts): void {
         }
         const { handler, call, url } = found;
         const run = () => handler(call, callReply as unknown as FastifyReply);
-        const result = await (call.method === 'GET' && url !== '/kv/*'
+        const runInGroup = url === '/kv/*' ? runKeyRead : runActorRead;
+        const result = await (call.method === 'GET'
           ? runInGroup(async () => (isFull || reply.raw.destroyed ? throwTooLong() : run()))
           : run());
         if (result !== callReply)
@@ -165,11 +172,15 @@ function throwTooLong(): never {
   throw new HttpError(504, ERROR.timeout, 'the batch response is too large; retry this call on its own');
 }
 
-/** Returns a function that runs tasks in groups of `size`. Between two groups it yields to the event loop. */
-function createGroupRunner(size: number): (task: () => Promise<unknown>) => Promise<unknown> {
+/** Returns a function that runs tasks in groups. Between two groups it yields to the event loop. */
+function createGroupRunner(
+  firstSize: number,
+  laterSize: number,
+): (task: () => Promise<unknown>) => Promise<unknown> {
   let before: Promise<void> | null = null;
   const group: Promise<unknown>[] = [];
   return (task) => {
+    const size = before === null ? firstSize : laterSize;
     if (group.length === size) before = Promise.allSettled(group.splice(0)).then(yieldToEventLoop);
     const result = before === null ? task() : before.then(task);
     group.push(result);
