@@ -8,6 +8,8 @@ export class Gate<T> {
   /** The calls that have passed it, and those of them that have also passed all later gates. */
   passed = 0;
   open = 0;
+  /** The characters that its open calls are expected to transfer. */
+  openLength = 0;
   waiting = 0;
   /** When one of its calls last got a response. */
   servedAtMs = Number.NEGATIVE_INFINITY;

@@ -67,7 +67,11 @@ export class Lifetime {
       };
       const setTimer = (waitMs: number) => {
         const { leftMs } = this;
-        return leftMs <= waitMs ? after(leftMs, this.#end) : after(waitMs, checkSilence);
+        return leftMs <= waitMs ? after(leftMs, checkDeadline) : after(waitMs, checkSilence);
+      };
+      const checkDeadline = () => {
+        if (this.ticket !== null && this.renew(this.ticket.movedAtMs)) checkSilence();
+        else this.#end();
       };
       const checkSilence = () => {
         const restMs = Math.floor((exchange?.heardAtMs() ?? Number.NEGATIVE_INFINITY) + ms - nowMs());
@@ -80,14 +84,17 @@ export class Lifetime {
     });
   }
 
-  /** Waits for a place in the window, and ends the operation if it gets none. */
-  async awaitPlace(): Promise<void> {
+  /**
+   * Waits for a place in the window, and ends the operation if it gets none.
+   * @param length the characters that the request is expected to transfer
+   */
+  async awaitPlace(length: number): Promise<void> {
     const { ticket, leftMs } = this;
     if (ticket === null || this.isOver) return;
     let stopTimer: (() => void) | undefined;
     const admission = await new Promise<Admission>((resolve) => {
       this.#giveUp = () => resolve({ refusal: UNSENT.late });
-      ticket.acquire(resolve);
+      ticket.acquire(resolve, length);
       if (this.#isExplicit && ticket.isWaiting) stopTimer = after(leftMs, this.#end);
     });
     stopTimer?.();
@@ -98,16 +105,24 @@ export class Lifetime {
     } else if (!this.#isExplicit) this.#endMs = nowMs() + leftMs - admission.countedMs;
   }
 
-  /** Restarts a default deadline, because the cluster has served other calls in place of this one. */
-  renew(): void {
+  /**
+   * Restarts a default deadline, because the cluster has served other calls in place of this one.
+   * @returns whether the deadline has moved
+   */
+  renew(fromMs = nowMs()): boolean {
+    const endMs = fromMs + this.deadlineMs;
     this.#renewsUntilMs ??= nowMs() + RENEWALS_MS;
-    if (!this.#isExplicit && nowMs() < this.#renewsUntilMs) this.#endMs = nowMs() + this.deadlineMs;
+    if (this.#isExplicit || nowMs() >= this.#renewsUntilMs || endMs <= this.#endMs) return false;
+    this.#endMs = endMs;
+    return true;
   }
 
   /** @param reason why the last attempt has failed */
   createError(details: FailureDetails, reason: string): RequestFailed {
     const signal = this.#signal;
-    const expired = this.#refusal ?? `no success within ${this.deadlineMs} ms: ${reason}`;
+    // A call that was queued again has already been sent, so the failure of that attempt is the better reason.
+    const refusal = details.node === undefined ? this.#refusal : null;
+    const expired = refusal ?? `no success within ${this.deadlineMs} ms: ${reason}`;
     const ended = this.#pool.closed.aborted
       ? 'the client was closed'
       : signal?.aborted

@@ -30,6 +30,8 @@ export type ChangeOptions = CallOptions & {
 const LONGEST_TIMEOUT_MS = 30_000;
 /** After an overload, a call waits as long as the node has asked, and up to so many times as long after further ones. */
 const MAX_BACKOFF_FACTOR = 4;
+/** What a page of a list counts for in the window. It may have 4 MiB, and no batch limits the total of such responses. */
+const PAGE_LENGTH = 125_000;
 
 /** What the client's own code adds to the caller's options. */
 export type Scheduling = {
@@ -71,7 +73,7 @@ export async function perform(
   /** The latest failure at a node that is running. It says more than that another node is down. */
   let reached: typeof last;
   try {
-    await lifetime.awaitPlace();
+    await lifetime.awaitPlace(estimateLength(given));
     let placedAtMs = nowMs();
     const needsNumber = given.method !== 'GET' && idempotencyKey === undefined && pool.mode === null;
     // A write gets its number after its turn. The cluster keeps all later results for as long as that number is open.
@@ -139,9 +141,10 @@ export async function perform(
       else if (reached?.node === node.url) reached = undefined;
       // The request may be large, or the connection slow.
       if (response === undefined && timeoutMs < LONGEST_TIMEOUT_MS) timeoutMs *= 2;
-      if (!mayBeApplied && isBusy(result) && ticket?.requeue()) {
+      // Too many open calls also cause silence, closed connections, and batches whose responses do not fit.
+      if (last.failure.isTransient && !result.isBehind && ticket?.requeue()) {
         lifetime.renew();
-        await lifetime.awaitPlace();
+        await lifetime.awaitPlace(estimateLength(given));
         placedAtMs = nowMs();
         continue;
       }
@@ -170,8 +173,8 @@ function place({ method, key }: ClusterRequest, scheduling: Scheduling): Placeme
   return lane && { lane, target: key, series };
 }
 
-function isBusy({ status, isBehind, isTransient, isOverloaded = false }: FailedAttempt): boolean {
-  return isOverloaded || (status === 503 && isTransient && !isBehind);
+function estimateLength({ method, body = '', isAlone }: ClusterRequest): number {
+  return method === 'GET' && isAlone ? PAGE_LENGTH : body.length;
 }
 
 function toResult(

@@ -5,10 +5,14 @@ import { after, nowMs } from './platform.ts';
 
 /** The open calls of one lane. Reads run no steps and need no commit, so more of them start at once. */
 const LIMIT = { least: 8, first: 32, firstForReads: 256, most: 512 } as const;
+/** The characters in the open calls of one lane. One call counts for at most `perCall`, so that it cannot fill the lane. */
+const LENGTH = { most: 4_000_000, perCall: 1_000_000 } as const;
 /** The open calls of one actor, until a response has shown how long the steps of its type take. */
 const FIRST_ACTOR_LIMIT = 4;
 /** A fast call raises the limit, and a slow one lowers it. Nodes refuse a call that would wait for 3.5 s. */
 const LATENCY = { fastMs: 1250, slowMs: 2000 } as const;
+/** A node may serve calls in any order if they were opened within this time. */
+const REORDERING_MS = 500;
 /** The calls of one lane, open or waiting. */
 export const MAX_CALLS = 100_000;
 /** With less time left, a call could only be refused, or end as unknown. */
@@ -96,6 +100,7 @@ class Lane {
   readonly gate = new Gate<Ticket>();
   readonly targets = new Gates();
   readonly series = new Gates();
+  readonly open = new TransientMap<Ticket, Ticket>();
   limit: number;
   /** The open calls of one target. An actor takes its steps one at a time; other targets have no such limit. */
   targetLimit: number;
@@ -166,6 +171,8 @@ class Lane {
 
 /** One call in the window. It passes the gates of its series, its target and its lane, and then has a place. */
 export class Ticket {
+  /** When a slow call ahead of this open one was last served. Its default deadline runs from then. */
+  movedAtMs = Number.NEGATIVE_INFINITY;
   readonly #lane: Lane;
   readonly #placement: Placement;
   readonly #deadlineMs: number | undefined;
@@ -174,6 +181,7 @@ export class Ticket {
   readonly #serial: number;
   /** The number of gates that it has passed. */
   #stage = 0;
+  #length = 0;
   #link: Link<Ticket> | null = null;
   #admit: (admission: Admission) => void = () => {};
   #queuedAtMs = 0;
@@ -207,11 +215,15 @@ export class Ticket {
     return this.#target.lastApplied > this.#serial;
   }
 
-  /** Asks for a place. A call that has had one before goes ahead of all later ones. `admit` must not use the window. */
-  acquire(admit: (admission: Admission) => void): void {
+  /**
+   * Asks for a place. A call that has had one before goes ahead of all later ones. `admit` must not use the window.
+   * @param length the characters that the call is expected to transfer
+   */
+  acquire(admit: (admission: Admission) => void, length = 0): void {
     if (this.#openedAtMs === null && this.#lane.gate.users > MAX_CALLS)
       return admit({ refusal: UNSENT.full });
     this.#admit = admit;
+    this.#length = Math.min(length, LENGTH.perCall);
     this.#queuedAtMs = nowMs();
     this.#countsFromMs = this.#queuedAtMs;
     this.#advance(this.#queuedAtMs);
@@ -231,14 +243,19 @@ export class Ticket {
     const latencyMs = atMs - this.#openedAtMs!;
     this.#wasFast = isServed && latencyMs < LATENCY.fastMs;
     if (isServed) lane.noteStepTime(latencyMs / this.#position);
+    lane.open.delete(this);
+    if (isServed && latencyMs > LATENCY.slowMs) this.#reportProgress(atMs);
     if (latencyMs > LATENCY.slowMs) lane.limit = Math.max(LIMIT.least, lane.limit - 2);
-    for (const gate of gates) gate.open -= 1;
+    for (const gate of gates) {
+      gate.open -= 1;
+      gate.openLength -= this.#length;
+    }
     if (!this.#isRequeued) this.#target.lastApplied = Math.max(this.#target.lastApplied, this.#serial);
     this.#retreat(gates.indexOf(this.#target));
   }
 
   /**
-   * Handles a node's refusal. If the window's own calls may have caused it, the limit falls and the place is freed.
+   * Handles a failed attempt. If the window's own calls may have caused it, the limit falls and the place is freed.
    * @returns whether the call must `acquire` a place again at once, with a new deadline. True at most once
    */
   requeue(): boolean {
@@ -284,6 +301,12 @@ export class Ticket {
     this.#refuseIfLate(atMs, Math.max(gate.servedAtMs, Math.min(atMs, this.#countsFromMs + blockedMs)));
   }
 
+  /** Tells the open calls behind this one that their queue moves. A call that it has overtaken may be stuck. */
+  #reportProgress(atMs: number): void {
+    for (const other of this.#lane.open.values())
+      if (other.#openedAtMs! > this.#openedAtMs! - REORDERING_MS) other.movedAtMs = atMs;
+  }
+
   #refuseIfLate(atMs: number, movedAtMs: number): boolean {
     if (this.#deadlineMs === undefined) this.#countsFromMs = Math.max(this.#countsFromMs, movedAtMs);
     const deadlineMs = this.#deadlineMs ?? DEFAULT_DEADLINE_MS;
@@ -303,11 +326,11 @@ export class Ticket {
   /** A target takes no more places than remain free (Choudhury and Hahne 1998), so slow actors cannot fill a lane. */
   #hasRoom(gate: Gate<Ticket>): boolean {
     const { limit, targetLimit, gate: shared } = this.#lane;
-    if (gate === shared) return gate.passed < limit;
+    const freeLength = LENGTH.most - shared.openLength;
+    if (gate === shared) return gate.passed < limit && freeLength > 0;
     if (gate.passed === 0) return true;
-    return (
-      gate === this.#target && gate.passed < Math.min(targetLimit, limit - shared.passed - shared.waiting)
-    );
+    if (gate !== this.#target || gate.openLength >= freeLength) return false;
+    return gate.passed < Math.min(targetLimit, limit - shared.passed - shared.waiting);
   }
 
   /** @param turn the gate at whose front the call has waited */
@@ -322,12 +345,16 @@ export class Ticket {
       }
       gate.passed += 1;
     }
-    for (const gate of gates) gate.open += 1;
+    for (const gate of gates) {
+      gate.open += 1;
+      gate.openLength += this.#length;
+    }
     this.#position = this.#target.open;
     const isBeyondLeast = lane.gate.open > LIMIT.least || this.#position > 1;
     this.#mayRequeue = isFirst && this.#deadlineMs === undefined && isBeyondLeast;
     this.#isRequeued = false;
     this.#openedAtMs = atMs;
+    lane.open.set(this, this);
     lane.removeWaiting(this);
     this.#admit({ countedMs: atMs - this.#countsFromMs });
   }

@@ -71,7 +71,8 @@ export async function callActor(
   const sent = field !== 'state' && field in given ? (body ?? asEncoded(encode())) : null;
   // The application may change its objects while the call waits.
   const state = ticket !== undefined && field === 'state' ? encode() : null;
-  if (ticket !== undefined) await awaitPlace(ticket);
+  const length = (sent?.text ?? state)?.length ?? 0;
+  if (ticket !== undefined) await awaitPlace(ticket, length);
   const parsed =
     type.schemas === null
       ? null
@@ -101,7 +102,7 @@ export async function callActor(
   const { outcome, index } = await submit(caller, op, payload?.length ?? 0).catch(async (error) => {
     const isBusy = error.status === 429 || error.status === 503;
     if (!isBusy || !ticket?.requeue()) throw await showRefusal(read, error);
-    await awaitPlace(ticket);
+    await awaitPlace(ticket, length);
     if (ticket.isOvertaken) throw await showRefusal(read, error);
     return submit(caller, op, payload?.length ?? 0);
   });
@@ -110,8 +111,8 @@ export async function callActor(
 }
 
 /** @throws HttpError 429 if the call gets no place */
-async function awaitPlace(ticket: Ticket): Promise<void> {
-  const admission = await new Promise<Admission>((resolve) => ticket.acquire(resolve));
+async function awaitPlace(ticket: Ticket, length: number): Promise<void> {
+  const admission = await new Promise<Admission>((resolve) => ticket.acquire(resolve, length));
   if ('refusal' in admission) throw unavailable(admission.refusal, 429);
 }
 
