@@ -56,6 +56,7 @@ export class Lifetime {
   wait<T>(ms: number, start?: (done: (result: T) => void) => Exchange | undefined): Promise<T | undefined> {
     return new Promise((resolve) => {
       if (this.isOver) return resolve(undefined);
+      const startedAtMs = nowMs();
       const giveUp = () => {
         exchange?.cancel();
         done(undefined);
@@ -74,7 +75,7 @@ export class Lifetime {
         else this.#end();
       };
       const checkSilence = () => {
-        const restMs = Math.floor((exchange?.heardAtMs() ?? Number.NEGATIVE_INFINITY) + ms - nowMs());
+        const restMs = Math.floor((exchange?.heardAtMs() ?? startedAtMs) + ms - nowMs());
         if (restMs > 0) stopTimer = setTimer(restMs);
         else giveUp();
       };

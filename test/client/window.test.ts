@@ -285,6 +285,17 @@ it('ends an update at its deadline, whether it loses each round or its function 
   expect(lose.mock.calls.length).toBeLessThan(250);
 });
 
+it('ends an update whose function hangs after a slow call has restarted its deadline', async () => {
+  const { urls, fetch } = new FakeCluster();
+  const client = connect(urls, {
+    batch: false,
+    timeoutMs: 30_000,
+    fetch: (url, init) => sleep(2100).then(() => fetch(url, init)),
+  });
+  const calls = [client.put('x', 1), client.update('y', () => new Promise(() => {}))];
+  expect(await tally(calls.map(outcomeOf), 7200)).toEqual({ served: 1, refused: 1 });
+});
+
 it.each([
   [20_000, 'served'],
   [100_000, 'refused'],
