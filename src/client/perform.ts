@@ -35,7 +35,7 @@ const PAGE_LENGTH = 125_000;
 
 /** What the client's own code adds to the caller's options. */
 export type Scheduling = {
-  /** By default that of reads or of writes. With null, the request takes no place in the window. */
+  /** By default that of reads, of lists or of writes. With null, the request takes no place in the window. */
   readonly lane?: Placement['lane'] | null;
   readonly series?: Placement['series'];
   /** That of an operation with several requests, which also closes it. */
@@ -168,8 +168,8 @@ export async function perform(
   );
 }
 
-function place({ method, key }: ClusterRequest, scheduling: Scheduling): Placement | null {
-  const { lane = method === 'GET' ? 'reads' : 'writes', series } = scheduling;
+function place({ method, key, isAlone }: ClusterRequest, scheduling: Scheduling): Placement | null {
+  const { lane = method !== 'GET' ? 'writes' : isAlone ? 'lists' : 'reads', series } = scheduling;
   return lane && { lane, target: key, series };
 }
 

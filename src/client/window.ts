@@ -35,7 +35,7 @@ export const UNSENT = {
 /** Where a call waits. */
 export type Placement = {
   /** Calls of different lanes never wait for each other. */
-  readonly lane: 'reads' | 'streams' | 'writes' | 'slow writes' | 'leases' | `actors/${string}`;
+  readonly lane: 'reads' | 'lists' | 'streams' | 'writes' | 'slow writes' | 'leases' | `actors/${string}`;
   /** The key or the actor. Its calls start in order. */
   readonly target: string;
   /** Calls with the same value run one at a time. */

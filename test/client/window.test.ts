@@ -222,6 +222,14 @@ it('lets reads, actors and leases pass a queue of writes', async () => {
   client.close();
 });
 
+it('lets a read pass a queue of lists', async () => {
+  const { client } = createNode();
+  void times(100, (id) => outcomeOf(Promise.resolve(client.list({ prefix: `stuck${id}` }))));
+  await vi.advanceTimersByTimeAsync(1);
+  expect(await tally([outcomeOf(client.get('x'))], 21)).toEqual({ served: 1 });
+  client.close();
+});
+
 it('retries the write of a lock for its TTL', async () => {
   const client = connect('http://node', {
     fetch: async (url) =>
