@@ -3,7 +3,7 @@ import type { FastifyReply, FastifyRequest } from 'fastify';
 import { ERROR } from '../../../machines/error-codes.ts';
 import { type JsonText, jsonList, jsonObject, parseJson, toJson } from '../../../machines/json.ts';
 import { RICH_JSON } from '../../client/wire/rich-json.ts';
-import { NamedTimers, yieldToEventLoop } from '../../host/clock.ts';
+import { NamedTimers, pause, yieldToEventLoop } from '../../host/clock.ts';
 import { isFields, nestsTooDeep } from '../../wire/values.ts';
 import type { OpenResponses } from '../http/open-responses.ts';
 import { addClientResource, type Handler, type Method, type RouteContext } from '../http/route-context.ts';
@@ -93,7 +93,7 @@ export function addBatchRoute(routes: RouteContext, ports: BatchPorts): void {
     let length = 0;
     let isFull = false;
     const runActorRead = createGroupRunner(ACTOR_READS, ACTOR_READS);
-    const runKeyRead = createGroupRunner(FIRST_KEY_READS, MAX_CALLS);
+    const runKeyRead = createGroupRunner(FIRST_KEY_READS, MAX_CALLS, STREAM_AFTER_MS);
     const carryOut = async (given: unknown): Promise<JsonText> => {
       const callReply = new CallReply();
       let found: ReturnType<typeof routeCall> | undefined;
@@ -172,20 +172,31 @@ function throwTooLong(): never {
   throw new HttpError(504, ERROR.timeout, 'the batch response is too large; retry this call on its own');
 }
 
-/** Returns a function that runs tasks in groups. Between two groups it yields to the event loop. */
+/**
+ * Returns a function that runs tasks in groups. Between two groups it yields to the event loop.
+ * @param patienceMs how long after the first outcome of a group the next one starts at the latest
+ */
 function createGroupRunner(
   firstSize: number,
   laterSize: number,
+  patienceMs?: number,
 ): (task: () => Promise<unknown>) => Promise<unknown> {
   let before: Promise<void> | null = null;
   const group: Promise<unknown>[] = [];
   return (task) => {
     const size = before === null ? firstSize : laterSize;
-    if (group.length === size) before = Promise.allSettled(group.splice(0)).then(yieldToEventLoop);
+    if (group.length === size) before = awaitGroup(group.splice(0), patienceMs).then(yieldToEventLoop);
     const result = before === null ? task() : before.then(task);
     group.push(result);
     return result;
   };
+}
+
+function awaitGroup(group: readonly Promise<unknown>[], patienceMs?: number): Promise<unknown> {
+  const all = Promise.allSettled(group);
+  if (patienceMs === undefined) return all;
+  const wait = () => pause(patienceMs);
+  return Promise.race([all, Promise.race(group).then(wait, wait)]);
 }
 
 function parseCalls({ body }: FastifyRequest): readonly unknown[] {

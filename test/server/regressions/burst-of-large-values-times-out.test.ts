@@ -2,6 +2,9 @@
 // all reads in a batch, although only 8 MiB of them fit. The client then retried all the others at once.
 import { afterEach, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { type Cluster, connect } from '../../../src/client/index.ts';
+import { pollUntil } from '../../../src/host/clock.ts';
+import { ActorTypes } from '../../../src/server/actors/model/actor-types.ts';
+import { type AccessRequest, createHook } from '../../../src/server/http/authorization.ts';
 import { settled, virtualTime } from '../../client/fake-cluster.ts';
 import { ignoreStalls } from '../../support/stalls.ts';
 import { EmbeddedCluster } from '../embedded-cluster.ts';
@@ -100,4 +103,20 @@ it('a node stops loading values once the response of a batch is full', async () 
   const statuses = (body as { status: number }[]).map(({ status }) => status);
   expect(statuses).toEqual(times(100, (position) => (position < 8 ? 200 : 504)));
   expect(stringify.mock.calls.filter(([value]) => value === MEGABYTE).length).toBeLessThan(50);
+});
+
+it('a slow read does not hold back the later reads of its batch', async () => {
+  const cluster = await EmbeddedCluster.plan(['n1']);
+  const asked = new Set<string | undefined>();
+  const authorize = async ({ key }: AccessRequest) => {
+    asked.add(key);
+    if (key === 'k0') await pollUntil(() => asked.has('k99'), 3000);
+    return key !== 'k0' || asked.has('k99');
+  };
+  cluster.hook = createHook(authorize, new ActorTypes([]).codec);
+  await cluster.run('n1');
+  await cluster.ready('n1');
+  const calls = times(100, (number) => ({ method: 'GET', path: `/kv/k${number}` }));
+  const { body } = await cluster.ask('n1', 'POST', '/batch', calls);
+  expect((body as { status: number }[]).map(({ status }) => status)).toEqual(times(100, () => 404));
 });
