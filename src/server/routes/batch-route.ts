@@ -26,9 +26,10 @@ const STREAM_AFTER_MS = 100;
 const ACTOR_READS = 16;
 /**
  * So many key reads of a batch run first. If their responses fill it, the node does not load the other values. Those
- * form a single group, because each group needs its own confirmation from a quorum.
+ * form a single group, because each group needs its own confirmation from a quorum. For the same reason, a smaller
+ * number would slow down ordinary batches.
  */
-const FIRST_KEY_READS = 32;
+const FIRST_KEY_READS = 128;
 /** The headers that each call in a batch may set. All others, such as credentials, come from the batch request. */
 export const CALL_HEADERS: readonly string[] = [
   'idempotency-key',

@@ -98,11 +98,11 @@ it('a node stops loading values once the response of a batch is full', async () 
   await cluster.ask('n1', 'PUT', '/kv/large', MEGABYTE);
   const stringify = vi.spyOn(JSON, 'stringify');
   onTestFinished(() => stringify.mockRestore());
-  const calls = times(100, () => ({ method: 'GET', path: '/kv/large' }));
+  const calls = times(200, () => ({ method: 'GET', path: '/kv/large' }));
   const { body } = await cluster.ask('n1', 'POST', '/batch', calls);
   const statuses = (body as { status: number }[]).map(({ status }) => status);
-  expect(statuses).toEqual(times(100, (position) => (position < 8 ? 200 : 504)));
-  expect(stringify.mock.calls.filter(([value]) => value === MEGABYTE).length).toBeLessThan(50);
+  expect(statuses).toEqual(times(200, (position) => (position < 8 ? 200 : 504)));
+  expect(stringify.mock.calls.filter(([value]) => value === MEGABYTE).length).toBeLessThan(150);
 });
 
 it('a slow read does not hold back the later reads of its batch', async () => {
@@ -110,13 +110,13 @@ it('a slow read does not hold back the later reads of its batch', async () => {
   const asked = new Set<string | undefined>();
   const authorize = async ({ key }: AccessRequest) => {
     asked.add(key);
-    if (key === 'k0') await pollUntil(() => asked.has('k99'), 3000);
-    return key !== 'k0' || asked.has('k99');
+    if (key === 'k0') await pollUntil(() => asked.has('k199'), 3000);
+    return key !== 'k0' || asked.has('k199');
   };
   cluster.hook = createHook(authorize, new ActorTypes([]).codec);
   await cluster.run('n1');
   await cluster.ready('n1');
-  const calls = times(100, (number) => ({ method: 'GET', path: `/kv/k${number}` }));
+  const calls = times(200, (number) => ({ method: 'GET', path: `/kv/k${number}` }));
   const { body } = await cluster.ask('n1', 'POST', '/batch', calls);
-  expect((body as { status: number }[]).map(({ status }) => status)).toEqual(times(100, () => 404));
+  expect((body as { status: number }[]).map(({ status }) => status)).toEqual(times(200, () => 404));
 });
