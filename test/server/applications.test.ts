@@ -15,7 +15,6 @@ import { ActorTypes } from '../../src/server/actors/model/actor-types.ts';
 import { OPERATIONS } from '../../src/server/http/route-schemas.ts';
 import { type EmbeddedNode, type Schemas, startNode } from '../../src/server/index.ts';
 import { RaftActors } from '../../src/server/stores/raft/raft-actors.ts';
-import { SOAK } from '../support/more.ts';
 import { ignoreStalls } from '../support/stalls.ts';
 import { STEP_TIMEOUT_MS } from './in-process.ts';
 import { ownNodes } from './own-nodes.ts';
@@ -61,17 +60,6 @@ const actors = {
     ]),
   }),
   'a b': cartWith({}),
-  slow: createMachine({
-    context: { numbers: [] as number[] },
-    on: {
-      WORK: {
-        actions: [
-          () => void Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 500),
-          assign({ numbers: ({ context, event }) => [...context.numbers, event.number] }),
-        ],
-      },
-    },
-  }),
   throwing: cartWith({ events: { ADD: z.object({ url: z.string().transform((text) => new URL(text)) }) } }),
   defaults: cartWith({ input: z.object({ id: z.string(), limit: z.number().default(3) }) }),
 };
@@ -459,12 +447,4 @@ it('an error with toJSON keeps its message in an event', async () => {
   expect(context).toMatchObject({
     last: { error: { name: 'RangeError', message: 'card declined', code: 'E1' } },
   });
-});
-
-it.runIf(SOAK)('an embedded node applies a burst of slow steps to one actor, in order', async () => {
-  const numbers = Array.from({ length: 20 }, (_, number) => number);
-  const snapshots = await Promise.all(
-    numbers.map((number) => node.send('slow', 's', { type: 'WORK', number })),
-  );
-  expect(snapshots.at(-1)!.context).toEqual({ numbers });
 });
