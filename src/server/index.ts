@@ -139,5 +139,7 @@ async function openCode({ actors = {} }: NodeOptions, options: ServeOptions, log
     path instanceof URL || path.startsWith('file:') ? fileURLToPath(path) : path,
   );
   if (files.length > 0) return runInChildProcess(files, options, log);
-  return runInProcess(await buildActorTypes(actors as Machines), options);
+  const types = await buildActorTypes(actors as Machines);
+  for (const warning of types.listWarnings()) log.warn(warning);
+  return runInProcess(types, options);
 }

@@ -12,12 +12,13 @@ export { loadPolyfills } from '../load-machines.ts';
 
 /**
  * Loads the module of `sim FILE`, and returns a function that creates its runs.
- * @param warn gets a note if the module exports no scenario
+ * @param warn gets each unknown name in the machines, and a note if the module exports no scenario
  * @throws UsageError if the module cannot be loaded, or its scenario is invalid
  */
 export async function loadActorRuns(file: string, warn: (note: string) => void): Promise<typeof createRun> {
   const scenario = await loadScenario(file);
   requestsOf(scenario);
+  for (const warning of scenario.latest.listWarnings()) warn(warning);
   if (scenario.guess) warn(guessNote(file, scenario));
   return (...given) => new ActorRun(scenario, ...given);
 }

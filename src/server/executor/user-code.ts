@@ -87,7 +87,8 @@ export async function runInChildProcess(
   isDev = false,
 ): Promise<UserCode & Debuggable> {
   const main = await startExecutor(files, options, null);
-  const { hasHook } = main.loaded.outline;
+  const { hasHook, warnings } = main.loaded.outline;
+  for (const warning of warnings) log.warn(warning);
   const guard =
     hasHook && !isDev
       ? await startExecutor(files, options, main.loaded).catch(async (error) => {

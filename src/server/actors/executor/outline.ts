@@ -15,6 +15,8 @@ export type Outline = {
   readonly files: readonly string[];
   readonly fingerprint: number;
   readonly hasHook: boolean;
+  /** The result of `ActorTypes.listWarnings`. */
+  readonly warnings: readonly string[];
   readonly types: readonly {
     /** The machine's config without its functions, as JSON. */
     readonly definition: string;
@@ -34,6 +36,7 @@ export function describeTypes(types: ActorTypes): Outline {
     files: types.files,
     fingerprint: types.fingerprint,
     hasHook: types.authorize !== undefined,
+    warnings: types.listWarnings(),
     types: types.all.map(({ machine, exported: _, chain: __, schemas, ...settings }) => ({
       definition: describeMachine(machine),
       children: listMachines(machine).slice(1).map(describeMachine),

@@ -1,6 +1,7 @@
 import type { AnyActorLogic, AnyStateMachine, AnyStateNode } from 'xstate';
 import type { Json } from '../../../../machines/json.ts';
 import { checkXStateVersion, MODULE_MACHINES } from '../../../runtime/introspection/machines.ts';
+import { findUnknownNames } from '../../../runtime/introspection/unknown-names.ts';
 import { hash } from '../../../util/hash.ts';
 import { UsageError } from '../../../util/usage.ts';
 import { DURATIONS, durationOf } from '../../util/duration.ts';
@@ -177,6 +178,15 @@ export class ActorTypes {
 
   get names(): readonly string[] {
     return [...this.#types.keys()];
+  }
+
+  /**
+   * Describes each name that XState cannot resolve. These are only warnings, because an application may provide some
+   * actions only in the browser.
+   */
+  listWarnings(): readonly string[] {
+    const unknown = findUnknownNames(this.all.map(({ exported }) => exported));
+    return unknown.map(({ message, hint }) => `${message}; ${hint}`);
   }
 
   get(name: string): ActorType | undefined {

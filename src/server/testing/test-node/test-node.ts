@@ -86,8 +86,10 @@ export async function openTestNode(given: TestNodeOptions, time: VirtualTime): P
   const { actors, now: _, promiseWaitMs = PROMISE_WAIT_MS, ...shared } = given;
   const waitMs = parseDuration(promiseWaitMs, 'promiseWaitMs');
   const options = await explainUsageErrors(async () => checkOptions(shared));
-  const node = new VirtualNode(time, options, createLogger(options.logLevel));
+  const log = createLogger(options.logLevel);
+  const node = new VirtualNode(time, options, log);
   let types = await buildTypes(actors);
+  for (const warning of types.listWarnings()) log.warn(warning);
   await node.start(types);
   const turns = new ExclusiveCalls();
   const getServer = () => {

@@ -1,0 +1,143 @@
+import { closestMatch } from 'leven';
+import type { AnyStateMachine, AnyStateNode } from 'xstate';
+import { isNamed, withChildMachines } from './machines.ts';
+
+/**
+ * Finds misspelt names in a chart. XState skips an action that has no implementation, fires a timer with an unknown
+ * delay at once, and ignores a field that it does not know.
+ */
+
+/** The tables of `setup`. */
+export type ImplementationKind = 'actions' | 'guards' | 'actors' | 'delays';
+
+/** A name that XState cannot resolve, in the two parts of a `UsageError`. */
+export type UnknownName = { readonly message: string; readonly hint: string };
+
+type Reference = readonly [kind: ImplementationKind, name: string];
+
+/** The fields of XState 5's configs. `setup` adds `schemas`. */
+const STATE_FIELDS = [
+  ...['id', 'type', 'initial', 'states', 'history', 'target', 'route', 'output', 'order'],
+  ...['on', 'after', 'always', 'onDone', 'entry', 'exit', 'invoke', 'meta', 'tags', 'description'],
+];
+const ROOT_FIELDS = [...STATE_FIELDS, 'context', 'version', 'options', 'types', 'schemas'];
+const TRANSITION_FIELDS = ['target', 'guard', 'actions', 'reenter', 'meta', 'description'];
+const INVOKE_FIELDS = ['id', 'systemId', 'src', 'input', 'onDone', 'onError', 'onSnapshot'];
+
+/** Lists the unknown names in these machines and in their child machines. */
+export function findUnknownNames(machines: readonly AnyStateMachine[]): UnknownName[] {
+  const all = withChildMachines(machines.map((machine) => ({ name: machine.id, machine })));
+  const found = all.flatMap(({ machine }) => [...findUnknownFields(machine), ...findUnimplemented(machine)]);
+  return [...new Map(found.map((one) => [one.message, one])).values()];
+}
+
+/** Describes a name that a machine does not implement. The message completes a sentence about what uses the name. */
+export function describeUnimplemented(
+  { implementations }: AnyStateMachine,
+  ...[kind, name]: Reference
+): UnknownName {
+  const known = Object.keys(implementations[kind]).filter((one) => one !== name);
+  const nearest = closestMatch(name, known);
+  const advice = `add it to setup({ ${kind} })`;
+  return {
+    message: `names the ${kind.slice(0, -1)} "${name}", which has no implementation`,
+    hint:
+      nearest === undefined
+        ? advice
+        : `the nearest known name is "${nearest}"; correct the name, or ${advice}`,
+  };
+}
+
+function findUnimplemented(machine: AnyStateMachine): UnknownName[] {
+  const { implementations, root } = machine;
+  // An implementation can refer to another one, as `not('isLeader')` does.
+  const users: (readonly [place: string, Reference[]])[] = [
+    ...listStates(root).map((state) => [describeState(state), listReferences(state)] as const),
+    ...Object.entries(implementations.actions).map(
+      ([name, action]) => [`the action "${name}" of ${describeChart(machine)}`, inAction(action)] as const,
+    ),
+    ...Object.entries(implementations.guards).map(
+      ([name, guard]) => [`the guard "${name}" of ${describeChart(machine)}`, inGuard(guard)] as const,
+    ),
+  ];
+  return users.flatMap(([place, references]) =>
+    references
+      .filter(([kind, name]) => (Reflect.get(implementations[kind], name) ?? null) === null)
+      .map((reference) => describeUnimplemented(machine, ...reference))
+      .map(({ message, hint }) => ({ message: `${place} ${message}`, hint })),
+  );
+}
+
+/** XState has turned each `after` of the state into an entry action, and `onDone` and the like into transitions. */
+function listReferences(state: AnyStateNode): Reference[] {
+  const transitions = [...state.transitions.values(), state.always ?? []].flat();
+  const actions = [
+    ...state.entry,
+    ...state.exit,
+    ...[Object(state.config.initial).actions ?? []].flat(),
+    ...transitions.flatMap((transition) => transition.actions),
+  ];
+  return [
+    ...actions.flatMap(inAction),
+    ...transitions.flatMap(({ guard }) => inGuard(guard)),
+    ...[state.config.invoke ?? []].flat().flatMap(({ src }) => named('actors', src)),
+  ];
+}
+
+function inAction(action: unknown): Reference[] {
+  if (typeof action !== 'function') return named('actions', Object(action).type ?? action);
+  const { type, src, delay } = Object(action);
+  if (type === 'xstate.spawnChild') return named('actors', src);
+  return type === 'xstate.raise' || type === 'xstate.sendTo' ? named('delays', delay) : [];
+}
+
+function inGuard(guard: unknown): Reference[] {
+  if (typeof guard !== 'function') return named('guards', Object(guard).type ?? guard);
+  return (Object(guard).guards ?? []).flatMap(inGuard);
+}
+
+function named(kind: ImplementationKind, name: unknown): Reference[] {
+  return typeof name === 'string' ? [[kind, name]] : [];
+}
+
+function findUnknownFields({ root }: AnyStateMachine): UnknownName[] {
+  return listStates(root).flatMap((state) => {
+    const { config } = state;
+    const place = describeState(state);
+    const invocations = [config.invoke ?? []].flat();
+    const transitions = [
+      ...Object.values({ ...config.on }),
+      ...Object.values({ ...config.after }),
+      ...[config.always, config.onDone, config.initial, config.route],
+      ...invocations.flatMap(({ onDone, onError, onSnapshot }) => [onDone, onError, onSnapshot]),
+    ].flat();
+    return [
+      ...compareFields(place, config, state === root ? ROOT_FIELDS : STATE_FIELDS),
+      ...invocations.flatMap((one) => compareFields(`an invoke of ${place}`, one, INVOKE_FIELDS)),
+      ...transitions.flatMap((one) => compareFields(`a transition of ${place}`, one, TRANSITION_FIELDS)),
+    ];
+  });
+}
+
+function compareFields(place: string, config: unknown, known: readonly string[]): UnknownName[] {
+  if (typeof config !== 'object' || config === null) return [];
+  return Object.keys(config)
+    .filter((field) => !known.includes(field))
+    .map((field) => ({
+      message: `${place} has the field "${field}", which XState ignores`,
+      hint: `the nearest known field is "${closestMatch(field, known)}"; correct the name, or move your own data to "meta"`,
+    }));
+}
+
+function listStates(state: AnyStateNode): AnyStateNode[] {
+  return [state, ...Object.values(state.states).flatMap(listStates)];
+}
+
+function describeState({ path, machine }: AnyStateNode): string {
+  const chart = describeChart(machine);
+  return path.length === 0 ? chart : `the state "${path.join('.')}" of ${chart}`;
+}
+
+function describeChart(machine: AnyStateMachine): string {
+  return isNamed(machine) ? `the chart "${machine.id}"` : 'the chart';
+}

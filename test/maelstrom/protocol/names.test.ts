@@ -1,0 +1,176 @@
+import { describe, expect, it } from 'vitest';
+import {
+  type AnyEventObject,
+  and,
+  assign,
+  createActor,
+  createMachine,
+  enqueueActions,
+  not,
+  type ParameterizedObject,
+  type ProvidedActor,
+  raise,
+  sendTo,
+  setup,
+  spawnChild,
+} from 'xstate';
+import { always, check, protocol, simulate, startTestCluster } from '../../../src/main/testing.ts';
+import { withHint } from '../../../src/util/usage.ts';
+
+const tick = { type: 'tick' };
+const worker = createMachine({ id: 'worker' });
+
+/** A chart in which the request `go` enters a state with this config. It implements one name of each kind. */
+function chartWith(busy: object, implementations: object = {}) {
+  return setup({
+    actions: { count: () => {} },
+    guards: { isReady: () => true },
+    actors: { worker },
+    delays: { timeout: 100 },
+  })
+    .createMachine({ id: 'job', initial: 'idle', states: { idle: { on: { go: 'busy' } }, busy } })
+    .provide(implementations);
+}
+
+function protocolWith(busy: object, implementations?: object) {
+  return protocol({
+    node: chartWith(busy, implementations),
+    requests: [['n1', { type: 'go' }]] as never,
+    properties: [always('holds', () => true)],
+    safetyOnly: true,
+  });
+}
+
+function errorOf(run: () => unknown): string {
+  try {
+    run();
+  } catch (error) {
+    return String(withHint(error));
+  }
+  return 'no error';
+}
+
+type Place = readonly [place: string, kind: string, config: (name: string) => object];
+
+const SPELLINGS: Record<string, readonly [right: string, wrong: string]> = {
+  action: ['count', 'cuont'],
+  guard: ['isReady', 'isready'],
+  actor: ['worker', 'wroker'],
+  delay: ['timeout', 'timout'],
+};
+const inner = { states: { inner: {} } };
+
+const IN_THE_CONFIG: readonly Place[] = [
+  ['entry', 'action', (name) => ({ entry: ['count', name] })],
+  ['exit', 'action', (name) => ({ exit: { type: name, params: 1 } })],
+  ['a transition', 'action', (name) => ({ on: { never: [{ guard: () => false }, { actions: name }] } })],
+  ['a wildcard', 'action', (name) => ({ on: { '*': { actions: name } } })],
+  ['always', 'action', (name) => ({ always: { guard: () => false, actions: name } })],
+  ['after', 'action', (name) => ({ after: { 5: { actions: name } } })],
+  ['initial', 'action', (name) => ({ initial: { target: 'inner', actions: name }, ...inner })],
+  ['onDone of a state', 'action', (name) => ({ onDone: { actions: name }, initial: 'inner', ...inner })],
+  ['onError', 'action', (name) => ({ invoke: { src: 'worker', onError: { actions: name } } })],
+  ['onSnapshot', 'action', (name) => ({ invoke: { src: 'worker', onSnapshot: { actions: name } } })],
+  ['a transition', 'guard', (name) => ({ on: { never: { guard: { type: name } } } })],
+  ['and(not())', 'guard', (name) => ({ on: { never: { guard: and([() => false, not(name)]) } } })],
+  ['invoke', 'actor', (name) => ({ invoke: [{ src: worker }, { src: name }] })],
+  ['spawnChild', 'actor', (name) => ({ exit: spawnChild(name) })],
+  ['after', 'delay', (name) => ({ after: { [name]: {} } })],
+  ['raise', 'delay', (name) => ({ exit: raise(tick, { delay: name as never }) })],
+  ['sendTo', 'delay', (name) => ({ exit: sendTo('worker', tick, { delay: name as never }) })],
+];
+
+type Collect = Parameters<
+  typeof enqueueActions<
+    object,
+    AnyEventObject,
+    undefined,
+    AnyEventObject,
+    ProvidedActor,
+    ParameterizedObject,
+    ParameterizedObject,
+    string
+  >
+>[0];
+const enqueued = (collect: Collect) => ({ entry: enqueueActions(collect) });
+
+const IN_A_FUNCTION: readonly Place[] = [
+  ['enqueue', 'action', (name) => enqueued(({ enqueue }) => enqueue(name))],
+  ['check', 'guard', (name) => enqueued(({ check }) => check(name))],
+  ['enqueue.spawnChild', 'actor', (name) => enqueued(({ enqueue }) => enqueue.spawnChild(name))],
+  ['spawn', 'actor', (name) => ({ entry: assign({ child: ({ spawn }) => spawn(name) }) })],
+  ['enqueue.raise', 'delay', (name) => enqueued(({ enqueue }) => enqueue.raise(tick, { delay: name }))],
+  [
+    'a machine that a function spawns',
+    'action',
+    (name) => enqueued(({ enqueue }) => enqueue.spawnChild(chartWith({ exit: name }))),
+  ],
+];
+
+describe.each(IN_THE_CONFIG)('in %s, a misspelt %s', (_place, kind, config) => {
+  const [right, wrong] = SPELLINGS[kind]!;
+
+  it('is refused with its state and the nearest name, although no run may reach it', () => {
+    expect(errorOf(() => check(protocolWith(config(wrong))))).toContain(
+      `the state "busy" of the chart "job" names the ${kind} "${wrong}", which has no implementation; the nearest known name is "${right}"`,
+    );
+    expect(check(protocolWith(config(right))).verdict).toBe('holds');
+  });
+});
+
+describe.each(IN_A_FUNCTION)('in %s, a misspelt %s', (_place, kind, config) => {
+  const [right, wrong] = SPELLINGS[kind]!;
+
+  it('fails the step that uses it', () => {
+    const problem = `names the ${kind} "${wrong}", which has no implementation; the nearest known name is "${right}"`;
+    expect(errorOf(() => simulate(protocolWith(config(wrong)), { seeds: 1 })).replace(/\s+/g, ' ')).toContain(
+      problem,
+    );
+    expect(JSON.stringify(check(protocolWith(config(wrong))))).toContain(
+      JSON.stringify(problem).slice(1, -1),
+    );
+    expect(check(protocolWith(config(right))).verdict).toBe('holds');
+  });
+});
+
+it.each([
+  ['a guard that combines others', { guards: { isReady: not('isBusy') } }, 'the guard "isReady" of'],
+  ['an action that spawns', { actions: { count: spawnChild('helper') } }, 'the action "count" of'],
+  ['a child machine', { actors: { worker: worker.provide({ guards: { a: not('b') } }) } }, 'chart "worker"'],
+])('an unknown name in %s is refused', (_what, implementations, place) => {
+  expect(() => check(protocolWith({}, implementations))).toThrow(place);
+});
+
+it.each([
+  ['entery', 'entry', { entery: 'count' }],
+  ['gaurd', 'guard', { on: { go: [{ gaurd: 'isReady', target: 'idle' }] } }],
+  ['action', 'actions', { after: { 5: { action: 'count' } } }],
+  ['ondone', 'onDone', { invoke: { src: 'worker', ondone: 'idle' } }],
+])('the field "%s" is refused, and "%s" is suggested', (wrong, right, config) => {
+  expect(errorOf(() => check(protocolWith(config)))).toContain(
+    `the state "busy" of the chart "job" has the field "${wrong}", which XState ignores; the nearest known field is "${right}"`,
+  );
+});
+
+it('the charts of roles, the client and the model are checked, by every function that runs a protocol', async () => {
+  const [right, wrong] = [chartWith({}), chartWith({ entry: 'cuont' })];
+  const operations = [{ type: 'go' }] as never;
+  const protocols = [
+    protocol({ roles: { a: { node: right }, b: { node: wrong } }, workload: 'echo' }),
+    protocol({ node: right, client: wrong, workload: 'echo' }),
+    protocol({ node: right, workload: { model: wrong, operations } }),
+  ];
+  for (const one of protocols) {
+    expect(() => check(one)).toThrow('"cuont"');
+    expect(() => simulate(one)).toThrow('"cuont"');
+    await expect((async () => startTestCluster(one))()).rejects.toThrow('"cuont"');
+  }
+});
+
+it('a machine that has run as a node keeps the behavior of XState elsewhere', () => {
+  const checked = protocolWith(enqueued(({ enqueue }) => enqueue('providedLater')));
+  check(checked);
+  const actor = createActor(checked.roles[0]!.node).start();
+  actor.send({ type: 'go' });
+  expect(actor.getSnapshot()).toMatchObject({ status: 'active', value: 'busy' });
+});
