@@ -1,21 +1,78 @@
-import type { AnyStateMachine } from 'xstate';
+import { closestMatch } from 'leven';
+import {
+  type AnyMachineSnapshot,
+  type AnyStateMachine,
+  type AnyStateNode,
+  matchesState,
+  type StateValue,
+} from 'xstate';
+import { listStates, withChildMachines } from '../../runtime/introspection/machines.ts';
 import { describeUnimplemented, findUnknownNames } from '../../runtime/introspection/unknown-names.ts';
+import { stateText } from '../../runtime/plain-data.ts';
 import { counted } from '../../util/format.ts';
 import { UsageError } from '../../util/usage.ts';
-import { listCharts, type ProtocolDefinition } from './definition.ts';
+import { hasTransitionFor, listCharts, listClients, type ProtocolDefinition } from './definition.ts';
 
 /** A protocol runs only if XState can resolve every name in its charts. */
 
 /**
- * Checks the names in the charts of nodes, clients and the model, and in their child machines.
+ * Checks the names in the charts of nodes, clients and the model, in their child machines, and in `requests`.
  * @throws UsageError that describes the first unknown name
  */
 export function requireKnownNames(protocol: ProtocolDefinition): void {
   const model = typeof protocol.workload === 'object' ? protocol.workload?.model : undefined;
   const [first, ...others] = findUnknownNames([...listCharts(protocol), ...(model ? [model] : [])]);
-  if (first === undefined) return;
-  const rest = others.length === 0 ? '' : ` (${counted(others.length, 'more name')} unknown)`;
-  throw new UsageError(first.message + rest, first.hint);
+  if (first !== undefined) {
+    const rest = others.length === 0 ? '' : ` (and ${counted(others.length, 'more unknown name')})`;
+    throw new UsageError(first.message + rest, first.hint);
+  }
+  if (protocol.workload === null && protocol.client === null) requireHandledRequests(protocol);
+}
+
+/** Without a workload, a request needs no reply, so no other check would notice that every node ignores it. */
+function requireHandledRequests(protocol: ProtocolDefinition): void {
+  const events = protocol.roles.flatMap(({ node }) => node.events);
+  for (const [, body] of listClients(protocol).flat()) {
+    if (typeof body === 'function' || body.type === 'topology' || hasTransitionFor({ events }, body.type))
+      continue;
+    const nearest = closestMatch(
+      body.type,
+      events.filter((type) => !type.startsWith('xstate.')),
+    );
+    throw new UsageError(
+      `"requests" has the type "${body.type}", for which no state has a transition`,
+      nearest === undefined
+        ? 'add one'
+        : `the nearest event of the chart is "${nearest}"; correct one of the names`,
+    );
+  }
+}
+
+/**
+ * Returns a `matches` for the snapshots that properties get. XState's own returns false for a misspelt state, so an
+ * invariant would always hold. This one throws if no chart of the protocol has the state.
+ */
+export function createCheckedMatches(protocol: ProtocolDefinition) {
+  let roots: AnyStateNode[] | undefined;
+  return function matches(this: AnyMachineSnapshot, value: StateValue): boolean {
+    if (matchesState(value, this.value)) return true;
+    if (hasState(this.machine.root, value)) return false;
+    const charts = listCharts(protocol).map((machine) => ({ name: machine.id, machine }));
+    roots ??= withChildMachines(charts).map(({ machine }) => machine.root);
+    if (roots.some((root) => hasState(root, value))) return false;
+    const paths = [this.machine.root, ...roots].flatMap(listStates).map(({ path }) => path.join('.'));
+    const nearest = closestMatch(stateText(value), paths.filter(Boolean));
+    const hint = nearest === undefined ? '' : `; the nearest state is "${nearest}"`;
+    throw new Error(`matches() got ${JSON.stringify(value)}, and no chart has that state${hint}`);
+  };
+}
+
+function hasState({ states }: AnyStateNode, value: StateValue = {}): boolean {
+  if (typeof value !== 'string')
+    return Object.entries(value).every(([key, inner]) => key in states && hasState(states[key]!, inner));
+  if (value.replaceAll('\\', '') in states) return true;
+  const [key = '', ...rest] = value.split('.');
+  return key in states && hasState(states[key]!, rest.join('.'));
 }
 
 /** `fail` ends the step of the node that is running. It is null between steps. */

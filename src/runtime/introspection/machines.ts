@@ -68,6 +68,11 @@ export function checkXStateVersion(value: unknown, name: string): void {
   );
 }
 
+/** A state and all states within it. */
+export function listStates(state: AnyStateNode): AnyStateNode[] {
+  return [state, ...Object.values(state.states).flatMap(listStates)];
+}
+
 /** Whether the config of a machine has an id. */
 export function isNamed({ id }: AnyStateMachine): boolean {
   return id !== '(machine)';

@@ -1,6 +1,6 @@
 import { closestMatch } from 'leven';
 import type { AnyStateMachine, AnyStateNode } from 'xstate';
-import { isNamed, withChildMachines } from './machines.ts';
+import { isNamed, listStates, withChildMachines } from './machines.ts';
 
 /**
  * Finds misspelt names in a chart. XState skips an action that has no implementation, fires a timer with an unknown
@@ -127,10 +127,6 @@ function compareFields(place: string, config: unknown, known: readonly string[])
       message: `${place} has the field "${field}", which XState ignores`,
       hint: `the nearest known field is "${closestMatch(field, known)}"; correct the name, or move your own data to "meta"`,
     }));
-}
-
-function listStates(state: AnyStateNode): AnyStateNode[] {
-  return [state, ...Object.values(state.states).flatMap(listStates)];
 }
 
 function describeState({ path, machine }: AnyStateNode): string {

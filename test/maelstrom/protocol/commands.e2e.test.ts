@@ -286,7 +286,7 @@ describe('all commands', () => {
       `import { always, protocol } from 'actorum/protocol';
       import { createMachine } from 'xstate';
       export default protocol({
-        node: createMachine({}),
+        node: createMachine({ on: { read: {} } }),
         requests: [['n2', { type: 'read' }]],
         properties: [always('anything', () => true)],
       });`,
@@ -345,6 +345,19 @@ describe('the tutorial', () => {
     expect(await sim(`${election} --seed 1 --test-count 100`)).toMatchObject(ending(1, 'at most one leader'));
     expect(await check(`${fixed} --crashes 1`)).toMatchObject({ status: 0 });
     expect(await runCommand(chartsCommand, [fixed], folder)).toMatchObject(ending(0, 'candidate'));
+  });
+
+  it('is refused by every command that runs it if an action is misspelt, and is still drawn', async () => {
+    const file = save('misspelt.mjs', source.replace("actions: 'voteForSelf'", "actions: 'voteForself'"));
+    const refusal = { status: 2, stderr: expect.stringMatching(/"voter".*"voteForself".*"voteForSelf"/) };
+    for (const command of [check, sim, test]) expect(await command(file)).toMatchObject(refusal);
+    for (const command of ['node', 'play']) {
+      const args = [resolve('dist/actorum.js'), command, file];
+      expect(spawnSync(process.execPath, args, { cwd: folder, input: '', encoding: 'utf8' })).toMatchObject(
+        refusal,
+      );
+    }
+    expect(await runCommand(chartsCommand, [file], folder)).toMatchObject(ending(0, 'voteForself'));
   });
 
   it('keeps its vote in the data directory of a real node', () => {

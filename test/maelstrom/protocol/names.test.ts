@@ -10,11 +10,20 @@ import {
   type ParameterizedObject,
   type ProvidedActor,
   raise,
+  type StateValue,
   sendTo,
   setup,
   spawnChild,
 } from 'xstate';
-import { always, check, protocol, simulate, startTestCluster } from '../../../src/main/testing.ts';
+import {
+  always,
+  check,
+  protocol,
+  send,
+  simulate,
+  sometimes,
+  startTestCluster,
+} from '../../../src/main/testing.ts';
 import { withHint } from '../../../src/util/usage.ts';
 
 const tick = { type: 'tick' };
@@ -32,13 +41,14 @@ function chartWith(busy: object, implementations: object = {}) {
     .provide(implementations);
 }
 
+const OPTIONS = {
+  requests: [['n1', { type: 'go' }]] as never,
+  properties: [always('holds', () => true)] as never,
+  safetyOnly: true,
+};
+
 function protocolWith(busy: object, implementations?: object) {
-  return protocol({
-    node: chartWith(busy, implementations),
-    requests: [['n1', { type: 'go' }]] as never,
-    properties: [always('holds', () => true)],
-    safetyOnly: true,
-  });
+  return protocol({ ...OPTIONS, node: chartWith(busy, implementations) });
 }
 
 function errorOf(run: () => unknown): string {
@@ -173,4 +183,41 @@ it('a machine that has run as a node keeps the behavior of XState elsewhere', ()
   const actor = createActor(checked.roles[0]!.node).start();
   actor.send({ type: 'go' });
   expect(actor.getSnapshot()).toMatchObject({ status: 'active', value: 'busy' });
+});
+
+it('a request that no state handles is refused, with the nearest event', () => {
+  const misspelt = protocol({ ...OPTIONS, node: chartWith({}), requests: [['n1', { type: 'og' }]] as never });
+  expect(errorOf(() => simulate(misspelt))).toContain(
+    '"requests" has the type "og", for which no state has a transition; the nearest event of the chart is "go"',
+  );
+});
+
+it('a state that is never reached comes with the message that no state handles', () => {
+  const node = chartWith({ entry: send('n2', { type: 'aks' }), on: { ask: 'idle' } });
+  const { text } = check(protocol({ ...OPTIONS, node, properties: [sometimes('a reply', () => false)] }));
+  expect(text).toContain('No state handles the message "aks".\n  No run takes the transition "busy: ask".');
+});
+
+describe('matches() in a property', () => {
+  const asking = (value: StateValue) =>
+    protocol({
+      ...OPTIONS,
+      roles: { a: { node: chartWith({ initial: 'inner', ...inner }) }, b: { node: worker } },
+      properties: [
+        always('holds', (nodes) => Object.values(nodes).every((one) => !one.matches(value as never) || true)),
+      ],
+    });
+
+  it.each(['bsy', 'busy.iner', 'inner', { busy: 'iner' }])('throws for %j, which no chart has', (value) => {
+    const problem = `matches() got ${JSON.stringify(value)}, and no chart has that state; the nearest state is`;
+    expect(() => check(asking(value))).toThrow(problem);
+    expect(() => simulate(asking(value), { seeds: 1 })).toThrow(problem);
+  });
+
+  it.each(['busy', 'busy.inner', { busy: 'inner' }, { busy: {} }])(
+    'takes %j, which another role has',
+    (value) => {
+      expect(check(asking(value)).verdict).toBe('holds');
+    },
+  );
 });

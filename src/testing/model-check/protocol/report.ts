@@ -1,4 +1,4 @@
-import { listClients } from '../../../maelstrom/protocol/definition.ts';
+import { hasTransitionFor, listClients } from '../../../maelstrom/protocol/definition.ts';
 import { describeMembers } from '../../../maelstrom/protocol/roles.ts';
 import { counted, formatNumber } from '../../../util/format.ts';
 import { inWords } from '../../../util/usage.ts';
@@ -145,7 +145,7 @@ export function formatResult(check: ProtocolCheck, conclusion: CheckConclusion, 
     case 'counterexample':
       return `${headline}\n\n${formatRun(check.model, conclusion.counterexample)}\n\nSearched ${size}.\n${premises}`;
     case 'never':
-      return `${headline}\nNo reachable state satisfies it. Is the protocol missing a request, or the search a crash?\n\nSearched ${size}.\n${premises}`;
+      return `${headline}\nNo reachable state satisfies it. Is the protocol missing a request, or the search a crash?\n${formatUnreached(check)}\nSearched ${size}.\n${premises}`;
     case 'not found':
       return `${headline}\nIt may hold in a run that the search has left out${['', ...listUnfired(check)].join('; ')}. "actorum sim" tries such runs, and reports whether it has held.\n\nSearched ${size}.\n${premises}`;
     case 'nondeterminism':
@@ -159,6 +159,17 @@ export function formatResult(check: ProtocolCheck, conclusion: CheckConclusion, 
         premises,
       ].join('\n');
   }
+}
+
+/** The likely reasons why a state is never reached: messages that no node handles, and transitions that no run takes. */
+function formatUnreached({ reactions: { cluster, messages, coverage } }: ProtocolCheck): string {
+  const events = cluster.protocol.roles.flatMap(({ node }) => node.events);
+  const unhandled = [...messages.values()]
+    .filter(({ dest, body }) => cluster.nodes.includes(dest) && body.in_reply_to === undefined)
+    .filter(({ body }) => body.type !== 'topology' && !hasTransitionFor({ events }, body.type))
+    .map(({ body }) => `  No state handles the message "${body.type}".\n`);
+  const untaken = describeUntaken(coverage.transitions).map((text) => `  No run takes ${text}.\n`);
+  return [...new Set(unhandled), ...untaken].join('');
 }
 
 function describeNotFound({ sampledValues, reachedBounds }: ProtocolCheck, property: string): string {
