@@ -22,7 +22,7 @@ import { RaftCore } from './raft-core.ts';
 import { ReadGate } from './read-gate.ts';
 import { Readers } from './readers.ts';
 import { ReplicatedState } from './replicated-state.ts';
-import { Requests } from './requests.ts';
+import { Requests, requestDeadlineMs } from './requests.ts';
 import { Sessions } from './sessions.ts';
 import { unlessCorrupt } from './state-items.ts';
 import type { StateMachine } from './state-machine.ts';
@@ -134,7 +134,12 @@ export class RaftReplica<Machine extends StateMachine = StateMachine> {
         setTimer: (ms) => this.#ports.timers.set('requests', ms, () => this.#checkRequests()),
         sizeOf: (outcome) => this.stateMachine.sizeOf?.(outcome) ?? 0,
       },
-      { ...options.requests, id: this.#nodeId, incarnation: firstIncarnation(options) },
+      {
+        deadlineMs: requestDeadlineMs(options.settings?.electionTimeoutMs),
+        ...options.requests,
+        id: this.#nodeId,
+        incarnation: firstIncarnation(options),
+      },
       this.#streams.steps,
     );
   }

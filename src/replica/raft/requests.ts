@@ -14,6 +14,7 @@ import type {
   PeerMessage,
   RaftEffect,
 } from '../../../machines/raft/events.ts';
+import { DEFAULT_LIMITS as RAFT_DEFAULTS } from '../../../machines/raft/settings.ts';
 import {
   createRequestContext,
   findRequestsOverLimit,
@@ -75,6 +76,14 @@ const DEFAULT_LIMITS = {
   maxOpenBytes: 64 * 1024 * 1024,
   maxMessageBytes: 256 * 1024,
 } as const;
+
+/**
+ * The deadline of a request: 2.2 election timeouts, and at least the default. A network that needs a longer election
+ * timeout also needs longer for the four message delays of a forwarded write.
+ */
+export function requestDeadlineMs(electionTimeoutMs: number = RAFT_DEFAULTS.electionTimeoutMs): number {
+  return Math.max(DEFAULT_LIMITS.deadlineMs, Math.round(2.2 * electionTimeoutMs));
+}
 
 /** The callbacks that `Requests` needs from its replica. */
 type RequestsHost = {
