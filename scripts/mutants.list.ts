@@ -78,6 +78,24 @@ export const MUTANTS: readonly Mutant[] = [
     test: 'test/machines/models/models.test.ts',
     title: 'follows its reference on every path and on long random walks, which cover the whole chart',
   },
+  // In last-writer-wins, a deletion wins a tie.
+  {
+    name: 'lww: a write wins a tie with a deletion',
+    file: 'machines/register/lww-entry.ts',
+    search: 'return a.deleted ? 1 : -1;',
+    replace: 'return a.deleted ? -1 : 1;',
+    test: 'test/machines/models/models.test.ts',
+    title: 'follows its reference on every path and on long random walks, which cover the whole chart',
+  },
+  // In last-writer-wins, the later write wins, however close the two are.
+  {
+    name: 'lww: timestamps are compared in whole seconds',
+    file: 'machines/register/lww-entry.ts',
+    search: 'if (a.ts !== b.ts) return',
+    replace: 'if (Math.floor(a.ts) !== Math.floor(b.ts)) return',
+    test: 'test/machines/models/models.test.ts',
+    title: 'follows its reference on every path and on long random walks, which cover the whole chart',
+  },
   // A request is applied at most once.
   {
     name: 'a request that is in the log twice is applied twice',

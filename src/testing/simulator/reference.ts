@@ -1,9 +1,10 @@
 import { invariant } from '../../../machines/assert.ts';
-import { canonical, type Json } from '../../../machines/json.ts';
+import type { Json } from '../../../machines/json.ts';
 import type { Opaque, RegisterOperation } from '../../../machines/operations.ts';
 import type { Entry, Origin } from '../../../machines/raft/events.ts';
 import type { Membership, MembershipAt } from '../../../machines/raft/types.ts';
 import { nameOfKey } from '../../replica/raft/registers/key-registers.ts';
+import { identity } from '../histories/json.ts';
 import { Digest } from './digest.ts';
 
 /** A write to the register `name`, or with the value undefined its deletion. */
@@ -120,7 +121,7 @@ export class ReferenceState {
     if (op.type === 'write') this.put(nameOfKey(op.key), op.value);
     if (op.type !== 'cas') return;
     const [, value] = this.values.get(nameOfKey(op.key)) ?? [];
-    const fits = value === undefined ? op.createIfNotExists : canonical(value) === canonical(op.from);
+    const fits = value === undefined ? op.createIfNotExists : identity(value) === identity(op.from);
     if (fits) this.put(nameOfKey(op.key), op.to);
   }
 

@@ -6,7 +6,7 @@ import {
   type GossipTimer,
   gossipMachine,
 } from '../../../machines/gossip/gossip.machine.ts';
-import { type Findings, NOTHING } from '../../../machines/gossip/messages.ts';
+import type { Findings } from '../../../machines/gossip/messages.ts';
 import { fraction, nextRandom } from '../../../machines/random.ts';
 import type { Model, Reference } from '../../../src/testing/paths/index.ts';
 import { chartTests } from './subject.ts';
@@ -15,6 +15,7 @@ type Machine = typeof gossipMachine;
 type ResponseEvent = Extract<GossipEvent, { type: 'step.replied' }>;
 
 const item: PackedItem = ['l"x"', [1, 1]];
+const NOTHING: Findings = { ranges: [], lists: [], items: [], wants: [], cut: false };
 const DIVIDED: Findings = { ...NOTHING, ranges: [['', ['0123456789abcdef']]] };
 const LISTED: Findings = { ...NOTHING, lists: [{ range: '', from: '', until: null, entries: [] }] };
 const SHIPPED: Findings = { ...NOTHING, items: [item] };

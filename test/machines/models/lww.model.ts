@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { lwwRegisterMachine } from '../../../machines/register/lww.machine.ts';
-import { compareEntries, type LwwEntry } from '../../../machines/register/lww-entry.ts';
+import type { LwwEntry } from '../../../machines/register/lww-entry.ts';
 import type { Model, Reference } from '../../../src/testing/paths/index.ts';
 import { chartTests } from './subject.ts';
 
@@ -10,6 +10,8 @@ const FEW: readonly LwwEntry[] = [
   { ts: 1, deleted: false, value: 'a' },
   { ts: 1, deleted: false, value: 'b' },
   { ts: 1, deleted: true, value: null },
+  // Less than a second later, and with a value that loses every tie.
+  { ts: 1.001, deleted: false, value: '' },
   { ts: 2, deleted: false, value: null },
 ];
 const MANY: readonly LwwEntry[] = [
@@ -34,14 +36,28 @@ function model(entries: readonly LwwEntry[]): Model<Machine> {
   };
 }
 
-/** The register has to hold the last of all received entries in the order of `compareEntries`. */
+/** The rule of docs/protocol.md: the latest timestamp wins, then a deletion, then the value whose JSON sorts last. */
+function findWinner(entries: readonly LwwEntry[]): LwwEntry | null {
+  const latestTs = Math.max(...entries.map(({ ts }) => ts));
+  const latest = entries.filter(({ ts }) => ts === latestTs);
+  const lastText = latest
+    .map(({ value }) => JSON.stringify(value))
+    .sort()
+    .at(-1);
+  return (
+    latest.find(({ deleted }) => deleted) ??
+    latest.find(({ value }) => JSON.stringify(value) === lastText) ??
+    null
+  );
+}
+
+/** The register has to hold the winner of all entries that it has received. */
 const reference: Reference<Machine> = () => {
   const heard: LwwEntry[] = [];
-  const strongest = () => [...heard].sort(compareEntries).at(-1) ?? null;
   return ({ event, after, effects }) => {
-    const before = strongest();
+    const before = findWinner(heard);
     if (event.type !== 'entry.read') heard.push(event.entry);
-    const entry = strongest();
+    const entry = findWinner(heard);
     const isLive = entry !== null && !entry.deleted;
     const state = entry === null ? 'absent' : isLive ? 'live' : 'deleted';
     assert.deepEqual([after.value, after.context.entry], [state, entry]);

@@ -1,3 +1,4 @@
+import { readdirSync, readFileSync } from 'node:fs';
 import { afterAll, describe, expect, it } from 'vitest';
 import { catalogue } from '../../../machines/index.ts';
 import { coverageTable, type Row } from '../../../src/testing/paths/index.ts';
@@ -21,6 +22,20 @@ it('every chart of the catalogue has a model, or a reason for having none', () =
   const help =
     'write test/machines/models/<chart>.model.ts and add it to test/machines/models/index.ts: docs/testing.md explains how';
   expect(known, help).toEqual(catalogue.map(({ machine }) => machine.id).sort());
+});
+
+it('no reference calls the logic that it checks', () => {
+  // The domain only generates events. A reference may draw from the PRNG, which is an input of its chart.
+  const files = readdirSync(import.meta.dirname).filter(
+    (name) => !/\.test\.ts$|^raft\.domain\.ts$/.test(name),
+  );
+  const shared = files.flatMap((name) => {
+    const source = readFileSync(`${import.meta.dirname}/${name}`, 'utf8');
+    const imports = [...source.matchAll(/^import \{([^}]*)\} from '[./]*machines\/(?!random\.ts)/gm)];
+    const names = imports.flatMap(([, list]) => list!.split(',').map((one) => one.trim()));
+    return names.filter((one) => !/^$|^type |Machine$/.test(one)).map((one) => `${name}: ${one}`);
+  });
+  expect(shared).toEqual([]);
 });
 
 describe.each(MODELS)('the chart $chart', (model) => {

@@ -1,7 +1,6 @@
 import assert from 'node:assert/strict';
 import type { Progress, RaftContext } from '../../../machines/raft/context.ts';
 import type { RaftEvent } from '../../../machines/raft/events.ts';
-import { lastIndex, slice } from '../../../machines/raft/log.ts';
 import type { Membership } from '../../../machines/raft/types.ts';
 import type { Part } from './raft.parts.ts';
 import type { Seen } from './raft.rules.ts';
@@ -108,9 +107,11 @@ export function membershipsAppended({ before, event, from }: Seen): readonly Mem
  */
 export function usesLatestMembership({ after: { context } }: Seen): void {
   const { log, memberships, membership, peers, settings } = context;
-  const inLog = slice(log, log.base.index + 1, lastIndex(log)).flatMap(({ op }, i) =>
-    op?.type === 'members' ? [{ index: log.base.index + i + 1, membership: op.membership }] : [],
-  );
+  const inLog = log.entries
+    .slice(0, log.length - log.base.index)
+    .flatMap(({ op }, i) =>
+      op?.type === 'members' ? [{ index: log.base.index + i + 1, membership: op.membership }] : [],
+    );
   // The first known membership is the one at the start of the log. It is committed and never truncated.
   const [first, ...later] = memberships;
   assert.ok(first !== undefined && first.index <= context.commitIndex);

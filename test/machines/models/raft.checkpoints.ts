@@ -1,7 +1,6 @@
 import assert from 'node:assert/strict';
 import type { RaftContext, RaftInput } from '../../../machines/raft/context.ts';
 import type { RaftEvent } from '../../../machines/raft/events.ts';
-import { membershipOf } from '../../../machines/raft/membership.ts';
 import type { Checkpoint, Membership } from '../../../machines/raft/types.ts';
 import { entriesBetween, entriesOf, isMatching, type Part, termOf } from './raft.parts.ts';
 import type { Seen } from './raft.rules.ts';
@@ -11,7 +10,11 @@ import type { Seen } from './raft.rules.ts';
  * that the log is truncated only after the checkpoint is durable, and not too far.
  */
 export function takingCheckpoints({ restored, voters }: RaftInput): (seen: Seen) => void {
-  const nothing: Checkpoint = { index: 0, term: 0, membership: membershipOf(voters) };
+  const nothing: Checkpoint = {
+    index: 0,
+    term: 0,
+    membership: { voters: voters.toSorted(), outgoing: [], learners: [] },
+  };
   let durable = restored?.checkpoint ?? nothing;
   let pending: Checkpoint | null = null;
   let bytes = 0;

@@ -1,7 +1,6 @@
 import type { EventFromLogic, SnapshotFrom } from 'xstate';
 import type { RaftInput } from '../../../machines/raft/context.ts';
 import type { Entry } from '../../../machines/raft/events.ts';
-import { membershipOf } from '../../../machines/raft/membership.ts';
 import type { raftMachine } from '../../../machines/raft/raft.machine.ts';
 import type { Model } from '../../../src/testing/paths/index.ts';
 import { restored } from '../../support/raft-chart.ts';
@@ -40,7 +39,7 @@ function compacted(voters: readonly string[], learners: readonly string[] = []):
     restored: {
       ...restored(1, [old(4), old(5), old(6)]),
       base: { index: 3, term: 1 },
-      checkpoint: { index: 5, term: 1, membership: { ...membershipOf(voters), learners } },
+      checkpoint: { index: 5, term: 1, membership: { voters: voters.toSorted(), outgoing: [], learners } },
       incoming: { index: 9, term: 1, after: 'a', leaderTerm: 1 },
     },
   };

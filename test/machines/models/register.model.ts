@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
-import { canonical, type Json } from '../../../machines/json.ts';
+import { isDeepStrictEqual } from 'node:util';
+import type { Json } from '../../../machines/json.ts';
 import type { RegisterEffect, RegisterEvent } from '../../../machines/register/linear.machine.ts';
 import { linearRegisterMachine } from '../../../machines/register/linear.machine.ts';
 import type { Model, Reference } from '../../../src/testing/paths/index.ts';
@@ -44,7 +45,7 @@ export function applyToMap(store: Map<string, Json>, event: RegisterEvent): Regi
   if (event.type === 'cas') {
     const error = { type: 'error', text: '' } as const;
     if (storedValue === undefined && !event.createIfNotExists) return { ...error, code: 20 };
-    if (storedValue !== undefined && canonical(storedValue) !== canonical(event.from))
+    if (storedValue !== undefined && !isDeepStrictEqual(storedValue, event.from))
       return { ...error, code: 22 };
     store.set('x', event.to);
     return { type: 'cas_ok' };
@@ -90,7 +91,12 @@ export const registerTests = chartTests<Machine>({
   // The register is absent, or present with one of the values.
   worlds: [{ model: registerModel, states: 1 + VALUES.length }],
   walks: [
-    { model: createModel([...VALUES, '1', 1.5, [], { b: { c: null } }]), seed: 1, count: 20, steps: 50 },
+    {
+      model: createModel([...VALUES, '1', 1.5, [], { b: 1, c: null }, { c: null, b: 1 }]),
+      seed: 1,
+      count: 20,
+      steps: 50,
+    },
   ],
   reference,
 });

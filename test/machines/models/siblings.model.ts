@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import type { VersionVector } from '../../../machines/clocks/version-vector.ts';
 import type { Owner } from '../../../machines/register/owner.ts';
 import { type SiblingsEffect, siblingsRegisterMachine } from '../../../machines/register/siblings.machine.ts';
-import { NO_VERSIONS, remove, type Versions, write } from '../../../machines/register/versions.ts';
+import type { Versions } from '../../../machines/register/versions.ts';
 import type { Model, Reference } from '../../../src/testing/paths/index.ts';
 import { chartTests } from './subject.ts';
 
@@ -10,13 +10,28 @@ type Machine = typeof siblingsRegisterMachine;
 
 const CLUSTER = ['n1', 'n2'];
 const N1: Owner = { node: 'n1', cluster: CLUSTER, lineage: {}, incarnationId: 'a', floor: 0 };
-const N2: Owner = { node: 'n2', cluster: CLUSTER, lineage: {}, incarnationId: 'a', floor: 0 };
 
 /** Versions that n2 may send: a write, its deletion, and a write whose client named a future event of n1. */
-const theirs = write(NO_VERSIONS, 'theirs', [], 'c2', N2);
-const theirDeletion = remove(theirs.versions, theirs.vc, 'c2', { ...N2, floor: 1 });
+const THEIR_VECTOR: VersionVector = [['n2@a', 1]];
 const NEVER = 9;
-const lied = write(NO_VERSIONS, 'lied', [['n1@a', NEVER]], 'c2', { ...N2, floor: 2 });
+const RECEIVED: readonly Versions[] = [
+  [{ actor: 'n2@a', count: 1, version: { value: 'theirs', vc: THEIR_VECTOR } }],
+  [{ actor: 'n2@a', count: 2, version: null }],
+  [
+    { actor: 'n1@a', count: NEVER, version: null },
+    {
+      actor: 'n2@a',
+      count: 3,
+      version: {
+        value: 'lied',
+        vc: [
+          ['n1@a', NEVER],
+          ['n2@a', 3],
+        ],
+      },
+    },
+  ],
+];
 
 /** The last event number that n1 has used. */
 function lastOf(versions: Versions): number {
@@ -32,12 +47,10 @@ function model(last: number): Model<Machine> {
     *events({ context: { versions } }) {
       const owner = { ...N1, floor: lastOf(versions) };
       yield { type: 'versions.read' };
-      for (const other of [theirs, theirDeletion, lied]) {
-        yield { type: 'versions.merged', versions: other.versions, owner };
-      }
+      for (const received of RECEIVED) yield { type: 'versions.merged', versions: received, owner };
       if (owner.floor >= last) return;
       const full: VersionVector = versions.map(({ actor, count }) => [actor, count]);
-      for (const context of [[], full, theirs.vc]) {
+      for (const context of [[], full, THEIR_VECTOR]) {
         yield { type: 'version.write', value: `mine ${owner.floor}`, context, client: 'c1', owner };
         yield { type: 'version.delete', context, client: 'c1', owner };
       }

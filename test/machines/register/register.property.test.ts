@@ -1,12 +1,13 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { ERROR } from '../../../machines/error-codes.ts';
-import { canonical, type Json } from '../../../machines/json.ts';
+import type { Json } from '../../../machines/json.ts';
 import type { CasOperation } from '../../../machines/operations.ts';
 import type { Entry, Origin } from '../../../machines/raft/events.ts';
 import { nameOfKey } from '../../../src/replica/raft/registers/key-registers.ts';
 import type { ExpireKeysOperation, KeyWriteOperation } from '../../../src/server/wire/operations.ts';
 import { VolatileDisk } from '../../../src/storage/volatile-disk.ts';
+import { canonicalJson } from '../../../src/testing/histories/json.ts';
 import { createServerState } from '../../server/support/served-state.ts';
 
 // A fixed seed gives the same cases in every run.
@@ -77,7 +78,7 @@ class Reference {
       floor: 0,
       named: new Map<number, Named>(),
     };
-    const request = canonical(rest as unknown as Json);
+    const request = canonicalJson(rest as unknown as Json);
     const earlier = series.named.get(idempotencyKey.number);
     if (earlier !== undefined)
       return earlier.request === request ? earlier.result : `${index} error ${ERROR.abort}`;
@@ -94,11 +95,11 @@ class Reference {
   }
 
   #change(op: Exclude<KeyOperation, ExpireKeysOperation>, index: number): string {
-    const key = nameOfKey(op.key);
+    const key = canonicalJson(op.key);
     const [written, value] = this.store.get(key) ?? [0, undefined];
     if (op.type === 'cas') {
       if (value === undefined && !op.createIfNotExists) return `${index} error ${ERROR.keyDoesNotExist}`;
-      if (value !== undefined && canonical(value) !== canonical(op.from)) {
+      if (value !== undefined && canonicalJson(value) !== canonicalJson(op.from)) {
         return `${index} error ${ERROR.preconditionFailed}`;
       }
       this.store.set(key, [index, op.to]);
@@ -132,11 +133,14 @@ describe('the registers', () => {
           const said = outcome.type === 'error' ? `error ${outcome.code}` : outcome.type;
           expect(`${index} ${said}`).toBe(reference.operate(op as KeyOperation, i + 1));
           if (!('key' in op)) continue;
-          const stored = reference.store.get(nameOfKey(op.key));
+          const stored = reference.store.get(canonicalJson(op.key));
           const expected = stored === undefined ? { value: null } : { value: stored[1], written: stored[0] };
           expect(registers.readLocal(op.key)).toEqual({ type: 'read_ok', ...expected });
         }
-        expect(registers.stateMachine.keyTable.listValues()).toEqual(reference.store);
+        const named = [...reference.store].map(
+          ([key, stored]) => [nameOfKey(JSON.parse(key)), stored] as const,
+        );
+        expect(registers.stateMachine.keyTable.listValues()).toEqual(new Map(named));
       }),
     );
   });
