@@ -25,6 +25,10 @@ const PAGES = [
   ...readdirSync(join(ROOT, 'docs'), { recursive: true, encoding: 'utf8' })
     .filter((name) => name.endsWith('.md'))
     .map((name) => join('docs', name)),
+  'machines/README.md',
+  ...readdirSync(join(ROOT, 'examples'))
+    .map((name) => `examples/${name}/README.md`)
+    .filter((page) => existsSync(join(ROOT, page))),
 ].sort();
 
 /** A command that works only if the package is installed globally. */
@@ -192,3 +196,80 @@ describe('every page', () => {
     return named.filter((name) => !Object.hasOwn({ ...scripts, ...APP_SCRIPTS }, name));
   });
 });
+
+describe('the code that a page quotes', () => {
+  const sources = new Map(
+    ['machines', 'src', 'examples', 'scripts', 'bench', 'test']
+      .flatMap(listFiles)
+      .filter((path) => /\.(tsx?|m?js|sql|py|rb|proto|ya?ml)$/.test(path))
+      .map((path) => [path, readFileSync(join(ROOT, path), 'utf8')]),
+  );
+  const compact = (code: string) => code.replace(/^ *\/\/.*/gm, '').replace(/\s+/g, '');
+
+  /** The code blocks of a page, each with the file that a preceding `<!-- quotes FILE -->` names. */
+  function listBlocks(text: string) {
+    const blocks = text.matchAll(/(?:<!-- quotes (\S+) -->\s+)?^```(\w*)\n(.*?)^```$/gms);
+    return Array.from(blocks, ([, file, language = '', code = '']) => ({ file, language, code }));
+  }
+
+  // An ellipsis, a blank line or a comment may stand for omitted code. A diff quotes the lines that it keeps or removes.
+  rule('is in the file that it names', (text) =>
+    listBlocks(text).flatMap(({ file, language, code }) => {
+      if (file === undefined) return [];
+      const source = compact(sources.get(file) ?? '');
+      const quoted = language === 'diff' ? code.replace(/^\+.*|^-/gm, '') : code;
+      const parts = quoted.split(/^ *\/\/.*|…|\n\n/m);
+      return parts.filter((part) => !source.includes(compact(part))).map((part) => `${file} lacks ${part}`);
+    }),
+  );
+
+  const quotable = [...sources].filter(([path]) => /^(machines|src|examples)\//.test(path));
+  const compacted = quotable.map(([path, source]) => [path, compact(source)] as const);
+
+  rule('names its file, if it is a copy', (text) =>
+    listBlocks(text).flatMap(({ file, language, code }) => {
+      if (file !== undefined || !/^([jt]sx?|diff)$/.test(language)) return [];
+      const copy = compact(code);
+      const [original] = compacted.find(([, source]) => source.includes(copy)) ?? [];
+      if (original === undefined && language !== 'diff') return [];
+      return [`write <!-- quotes ${original ?? 'FILE'} --> before ${code.split('\n')[0]}`];
+    }),
+  );
+
+  rule('is in the file that the reader is told to edit', (text) => {
+    const edits = [...text.matchAll(/In `([\w./-]+\.tsx?)`, (?:remove|replace) `([^`]+)`/g)];
+    const isThere = ([, name, code]: string[]) =>
+      quotable.some(([path, source]) => `/${path}`.endsWith(`/${name}`) && source.includes(code!));
+    return edits.filter((edit) => !isThere(edit)).map(([instruction]) => instruction);
+  });
+
+  /** Names of other programs, and of the reader's own code. */
+  const FOREIGN_NAMES = [
+    ...['EventSource', 'ETCD_LOCK_REV', 'STATE_ID', 'apiKey', 'paidAt'],
+    ...['toExpNeg', 'minE', 'maxE', 'specifiedLocale', 'getTimezoneOffset', 'localOffset'],
+  ];
+  const configs = ['package.json', 'vitest.config.ts'].map((name) => readFileSync(join(ROOT, name), 'utf8'));
+  const others = [...sources].flatMap(([path, source]) =>
+    import.meta.filename.endsWith(path) ? [] : source,
+  );
+  const names = new Set([
+    ...FOREIGN_NAMES,
+    ...[...others, ...configs].flatMap((source) => source.match(/\w+/g) ?? []),
+  ]);
+
+  rule('has only identifiers that exist in the sources, or in the examples of the page', (text) => {
+    const own = new Set(listBlocks(text).flatMap(({ code }) => code.match(/\w+/g) ?? []));
+    const identifiers = codeIn(text).flatMap(
+      (code) => code.match(/\b(?:[A-Z]?[a-z]+[A-Z]\w*|[A-Z]+_[A-Z_]+)\b/g) ?? [],
+    );
+    return identifiers.filter((name) => !names.has(name) && !own.has(name));
+  });
+});
+
+/** The files in a folder of the repository, at any depth, without installed packages. */
+function listFiles(folder: string): string[] {
+  return readdirSync(join(ROOT, folder), { withFileTypes: true }).flatMap((entry) => {
+    if (entry.name === 'node_modules') return [];
+    return entry.isDirectory() ? listFiles(`${folder}/${entry.name}`) : [`${folder}/${entry.name}`];
+  });
+}
