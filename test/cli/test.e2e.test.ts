@@ -45,10 +45,9 @@ describe.concurrent('a correct cluster', () => {
     const { text, results, files } = await tested(null, args);
     const page = (files.get('report.html') ?? '').replaceAll('\u00a0', ' ');
     const share = formatShare(results.servedShare ?? 0);
-    expect(text).toMatch(new RegExp(`operations served +${share}`));
     expect(page).toContain(`<dt>operations served</dt><dd>${share}`);
     const total = results.operations.all.total.toLocaleString('en-US');
-    expect(text).toMatch(new RegExp(`^ {2}all +${total} `, 'm'));
+    expect(text).toMatch(new RegExp(`^ {2}operations +${total}, ${share} served`, 'm'));
     expect(page).toContain(`<dt>operations under load</dt><dd>${total}<`);
     expect(page).toMatch(/<small>after the load: \d+ more</);
   });

@@ -1,6 +1,13 @@
-import { formatMs, formatNumber, formatPairs, formatTable, type Style } from '../../util/format.ts';
+import {
+  formatMs,
+  formatNumber,
+  formatPairs,
+  formatShare,
+  formatTable,
+  type Style,
+} from '../../util/format.ts';
 import type { RunSource } from '../report/source.ts';
-import { type Counts, type RunSummary, rowsOf } from '../report/summary.ts';
+import { errorsOf, operationRowsOf, type RunSummary, rowsOf } from '../report/summary.ts';
 import { conclude, formatConclusion, type Judgement, listGaps } from '../workloads/verdict.ts';
 
 const SHOWN_ERRORS = 6;
@@ -14,55 +21,65 @@ export type Reported = {
   readonly judgements: readonly Judgement[];
 };
 
+/** The name of a fact about a run, such as the path of its report, and its text. */
+type Fact = readonly [name: string, text: string];
+
 /**
- * The results for a terminal, in lines; the last one is the verdict.
+ * The results for a terminal, in lines; the last one is the verdict. A valid run gets only a short summary, because its
+ * report has the details.
  * @param runs one, or several with the same load, printed side by side
  * @param written where the results and the report are
  */
-export function reportLines(
-  runs: readonly Reported[],
-  written: readonly (readonly [name: string, text: string])[],
-  style: Style,
-): string[] {
-  const loaded = runs.filter(({ source }) => source.load !== null);
-  const [first] = loaded;
-  const figures =
-    first === undefined
-      ? []
-      : runs.length === 1
-        ? [...operationLines(first.summary), '', ...formatPairs(rowsOf(first.source, first.summary))]
-        : comparison(loaded);
-  const errors = runs.length === 1 ? errorLines(first?.summary) : [];
+export function reportLines(runs: readonly Reported[], written: readonly Fact[], style: Style): string[] {
   const gaps = runs.flatMap(({ source }) => listGaps(source.verdict.details));
   const conclusion = conclude(
     runs.flatMap(({ judgements }) => judgements),
     { gaps },
   );
+  const loaded = runs.filter(({ source }) => source.load !== null);
   return [
-    ...(figures.length === 0 ? [] : ['', ...figures]),
-    ...(errors.length === 0 ? [] : ['', ...errors]),
-    '',
-    ...formatPairs(written),
+    ...listSections(loaded, written, conclusion.valid === true).flatMap((lines) =>
+      lines.length === 0 ? [] : ['', ...lines],
+    ),
     '',
     ...runs.flatMap((run) => findingLines(run, runs.length > 1)),
     ...formatConclusion(conclusion, style),
   ];
 }
 
-function operationLines({ operations }: RunSummary): string[] {
-  const row = (name: string, { total, ok, refused, fail, info, latencyMs }: Counts): string[] => [
-    `  ${name}`,
-    ...[total, ok, refused, fail, info].map(formatNumber),
-    ...(latencyMs === null
-      ? ['-', '-', '-', '-']
-      : [latencyMs.p50, latencyMs.p95, latencyMs.p99, latencyMs.max].map(formatMs)),
+function listSections(runs: readonly Reported[], written: readonly Fact[], isValid: boolean): string[][] {
+  const [run, ...others] = runs;
+  if (run === undefined) return [formatPairs(written)];
+  if (others.length > 0) return [comparison(runs), formatPairs(written)];
+  const { source, summary } = run;
+  if (isValid) return [formatPairs([...source.verdict.figures, ...summarize(summary), ...written])];
+  return [
+    operationLines(summary),
+    formatPairs(rowsOf(source, summary)),
+    errorLines(summary),
+    formatPairs(written),
   ];
-  const table = formatTable([
-    ['  operation', 'total', 'ok', 'refused', 'failed', 'unknown', 'p50', 'p95', 'p99', 'max'],
-    ...Object.entries(operations.byType).map(([f, counts]) => row(f, counts)),
-    row('all', operations.all),
-  ]);
-  return [...table, `  (${operations.all.refused > 0 ? REFUSED : ''}${LEGEND})`];
+}
+
+function summarize({ operations: { all }, servedShare, servedPerSecond, messages }: RunSummary): Fact[] {
+  const served =
+    servedShare === null
+      ? ''
+      : `, ${formatShare(servedShare)} served, ${formatNumber(servedPerSecond)} ops/s`;
+  const latency =
+    all.latencyMs === null
+      ? ''
+      : `; latency p50 ${formatMs(all.latencyMs.p50)}, p99 ${formatMs(all.latencyMs.p99)}`;
+  const each = messages.perOperation === null ? '' : `, ${formatNumber(messages.perOperation)} per operation`;
+  return [
+    ['operations', `${formatNumber(all.total)}${served}${latency}`],
+    ['messages', `${formatNumber(messages.total)} between nodes${each}`],
+  ];
+}
+
+function operationLines(summary: RunSummary): string[] {
+  const table = formatTable(operationRowsOf(summary).map(([name, ...cells]) => [`  ${name}`, ...cells]));
+  return [...table, `  (${summary.operations.all.refused > 0 ? REFUSED : ''}${LEGEND})`];
 }
 
 function comparison(runs: readonly Reported[]): string[] {
@@ -74,9 +91,8 @@ function comparison(runs: readonly Reported[]): string[] {
   ]);
 }
 
-function errorLines(summary: RunSummary | undefined): string[] {
-  const refusals = /: (key-does-not-exist|precondition-failed)$/;
-  const errors = Object.entries(summary?.operations.errors ?? {}).filter(([error]) => !refusals.test(error));
+function errorLines(summary: RunSummary): string[] {
+  const errors = errorsOf(summary);
   const lines = errors.slice(0, SHOWN_ERRORS).map(([error, count]) => `  ${formatNumber(count)} × ${error}`);
   const others = errors.slice(SHOWN_ERRORS).reduce((sum, [, count]) => sum + count, 0);
   return others === 0 ? lines : [...lines, `  ${formatNumber(others)} × other errors`];

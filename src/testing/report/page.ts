@@ -12,7 +12,14 @@ import { headlineOf, headlineOfAll, verdictMarkup } from './headline.ts';
 import type { RunSource } from './source.ts';
 import { REPORT_STYLE } from './style.ts';
 import { summaryOf } from './summary.ts';
-import { comparisonTable, faultTable, levelTable, type ReportedRun, tiles } from './tables.ts';
+import {
+  comparisonTable,
+  faultTable,
+  levelTable,
+  operationTables,
+  type ReportedRun,
+  tiles,
+} from './tables.ts';
 
 /** The most anomalies in words; results.json has more. */
 const SHOWN_ANOMALIES = 5;
@@ -106,6 +113,7 @@ ${failuresOfNodes(source)}${isOnly || source.mode !== 'lww' ? contradictions(sou
 ${beginsWithMessages ? messages : steps}
 ${overTime(run)}
 ${beginsWithMessages ? '' : messages}
+${operationTables(run)}
 ${faultTable(data)}
 ${dataElement('class="run-data"', packed(data))}
 </article>`;

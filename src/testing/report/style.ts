@@ -107,7 +107,7 @@ kbd { border: 1px solid var(--line); border-radius: 4px; padding: 0 0.35em; font
 table { border-collapse: collapse; font-variant-numeric: tabular-nums; }
 th, td { padding: 0.25rem 0.8rem 0.25rem 0; font-size: 0.92rem; }
 tbody th { font-weight: 400; }
-.numbers th + *, .numbers td { text-align: right; }
+.numbers th + *, .numbers td { text-align: right; white-space: nowrap; }
 .part-0 th { font-weight: 600; } .part-1 th { padding-left: 1.2rem; } .part-2 th { padding-left: 2.4rem; }
 .opening, .groups { display: grid; grid-template-columns: repeat(auto-fit, minmax(min(100%, 34rem), 1fr)); gap: 1rem;
   align-items: start; }

@@ -138,6 +138,29 @@ export function rowsOf(
   return rows.filter((row) => row !== null);
 }
 
+/** The outcomes and latencies of each type of operation, as the cells of a table. The first row has the headings. */
+export function operationRowsOf({ operations: { byType, all } }: RunSummary): string[][] {
+  const row = (name: string, { total, ok, refused, fail, info, latencyMs }: Counts): string[] => [
+    name,
+    ...[total, ok, refused, fail, info].map(formatNumber),
+    ...(latencyMs === null
+      ? ['-', '-', '-', '-']
+      : [latencyMs.p50, latencyMs.p95, latencyMs.p99, latencyMs.max].map(formatMs)),
+  ];
+  return [
+    ['operation', 'total', 'ok', 'refused', 'failed', 'unknown', 'p50', 'p95', 'p99', 'max'],
+    ...Object.entries(byType).map(([f, counts]) => row(f, counts)),
+    row('all', all),
+  ];
+}
+
+/** The errors of operations that were not served, the most frequent first. */
+export function errorsOf({ operations: { errors } }: RunSummary): [error: string, count: number][] {
+  return Object.entries(errors).filter(
+    ([error]) => !/: (key-does-not-exist|precondition-failed)$/.test(error),
+  );
+}
+
 /** How often each text occurs, the most frequent first. */
 function tally(texts: readonly string[]): [text: string, count: number][] {
   return [...group(texts, (text) => text)]

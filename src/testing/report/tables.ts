@@ -1,11 +1,11 @@
-import { formatMs, formatNumber } from '../../util/format.ts';
+import { counted, formatMs, formatNumber } from '../../util/format.ts';
 import { element, escaped, table } from '../../util/html/markup.ts';
 import { timeText } from '../../util/html/plot.ts';
 import { operations } from '../histories/index.ts';
 import type { RunData } from './data.ts';
 import { faultAppearance, faultWords } from './draw/frame.ts';
 import type { RunSource } from './source.ts';
-import { type RunSummary, rowsOf } from './summary.ts';
+import { errorsOf, operationRowsOf, type RunSummary, rowsOf } from './summary.ts';
 
 /** A run on the page. */
 export type ReportedRun = {
@@ -81,6 +81,18 @@ export function levelTable({ levels }: RunData): string {
   const heads = ['from', 'ok', 'refused', 'failed', 'unknown', 'p50', 'p95', 'p99', 'max'];
   return `<details><summary>throughput and latency as a table, in windows of ${formatMs(widthMs)}</summary>
 ${table('throughput and latency', heads, rows, 'numbers')}</details>`;
+}
+
+/** The operations under load by their types, and the errors of those that were not served. */
+export function operationTables({ summary }: ReportedRun): string {
+  if (summary.operations.all.total === 0) return '';
+  const toRow = (cells: readonly string[]) => ({ cells: cells.map(escaped) });
+  const [heads = [], ...rows] = operationRowsOf(summary);
+  const errors = errorsOf(summary).map(([error, count]) => toRow([formatNumber(count), error]));
+  const more = errors.length - MAX_ROWS;
+  return `<section><h2>Operations under load</h2>${table('operations', heads, rows.map(toRow), 'numbers')}
+${errors.length === 0 ? '' : `<h2>Operations that were not served</h2>${table('errors', ['count', 'operation and error'], errors.slice(0, MAX_ROWS), 'errors')}`}
+${more <= 0 ? '' : `<p class="note">And ${counted(more, 'other error')}.</p>`}</section>`;
 }
 
 /** All faults with their times. The script turns the times into buttons. */

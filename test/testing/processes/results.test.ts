@@ -2,7 +2,9 @@ import { expect, test } from 'vitest';
 import { readNemesis } from '../../../src/testing/faults/grammar.ts';
 import { notExercised, recoveryMsOf } from '../../../src/testing/processes/results.ts';
 import { reportLines } from '../../../src/testing/processes/terminal-report.ts';
+import { pageOf } from '../../../src/testing/report/page.ts';
 import { summaryOf } from '../../../src/testing/report/summary.ts';
+import { held, type Judgement, violated } from '../../../src/testing/workloads/verdict.ts';
 import { band, Script, sourceWith } from '../report/history.ts';
 
 test('the recovery begins when the last fault ends, and not when the load does', () => {
@@ -26,6 +28,16 @@ test('the count of "other errors" is the number of operations, not of error code
   const source = sourceWith(script.history());
   const lines = reportLines([{ source, summary: summaryOf(source), judgements: [] }], [], String);
   expect(lines).toContain('  4 × other errors');
+});
+
+test('a valid run leaves the errors of its operations to the report', () => {
+  const script = new Script().op(1, { f: 'read' }, [0, 1], { type: 'fail', error: 'code 11: no <leader>' });
+  const source = sourceWith(script.history());
+  const print = (judgement: Judgement) =>
+    reportLines([{ source, summary: summaryOf(source), judgements: [judgement] }], [], String).join('\n');
+  expect(print(held('the history'))).not.toContain('code 11');
+  expect(print(violated('the history', 'a stale read'))).toContain('1 × read: code 11');
+  expect(pageOf([source], { text: '', hash: '' })).toContain('read: code 11: no &lt;leader&gt;');
 });
 
 test.each([
