@@ -28,9 +28,18 @@ const listBlocks = (language: string) =>
     .filter(([, name]) => name === language)
     .map(([, , block = '']) => block);
 
-const COMMANDS = listBlocks('sh')
-  .flatMap((block) => block.split('\n'))
-  .filter((line) => !line.startsWith('#'));
+/** The rows of the table of requirements. */
+const REQUIREMENTS = Array.from(
+  README.matchAll(/^\| (.+) \| `(npx .+)` \| \[.+\]\((.+)\) \|$/gm),
+  ([, requirement = '', command = '', test = '']) => ({ requirement, command, test }),
+);
+
+const COMMANDS = [
+  ...REQUIREMENTS.map(({ command }) => command),
+  ...listBlocks('sh')
+    .flatMap((block) => block.split('\n'))
+    .filter((line) => !line.startsWith('#')),
+];
 
 /** What a command must print, by a part of the command. The others only have to succeed. */
 const VERDICTS = {
@@ -40,6 +49,8 @@ const VERDICTS = {
   '--mode lww': 'WRITES LOST',
   '--mode vv': 'NOTHING LOST',
   'lab skew-loss': "Bob's later write is lost",
+  '-w broadcast': 'OK: ',
+  'charts raft': 'createMachine',
   'vitest run': '0 failed',
   'check raft': SOAK ? 'all properties hold' : 'no violation',
   'etcdctl lock': 'one at a time',
@@ -91,7 +102,7 @@ describe('the commands of the README', () => {
     return command
       .replace('check raft', 'check raft --timeouts 2 --writes 0')
       .replace(/--test-count \d+/, '--seed 1 --test-count 2 --jobs 1')
-      .replace(/actorum test .*/, `$& --node-count ${/-w (lww-kv|echo)/.test(line) ? 2 : 3}`)
+      .replace(/actorum test .*/, `$& --node-count ${/-w (lww-kv|broadcast)/.test(line) ? 2 : 3}`)
       .replace('npm start', 'npm start -- --node-count 3 --rate 50 --time-limit 6')
       .replace('npx actorum', 'dist/actorum.js');
   }
@@ -99,7 +110,9 @@ describe('the commands of the README', () => {
   /** Runs a line until it ends, or until the server that it starts has printed its address. */
   function runLine(line: string): Promise<{ code: number | null; output: string }> {
     return new Promise((resolve, reject) => {
-      const shell = spawn('bash', ['-c', adapt(line)], { cwd: clone, detached: true });
+      // The copy of the gate has no tests.
+      const cwd = !SOAK && line.includes('vitest') ? ROOT : clone;
+      const shell = spawn('bash', ['-c', adapt(line)], { cwd, detached: true });
       let output = '';
       const onText = (text: string) => {
         output += text;
@@ -114,12 +127,10 @@ describe('the commands of the README', () => {
     });
   }
 
-  /** test/guarantees/ runs these workloads with the same faults, and the gate itself runs the tests of the models. */
-  const isRepetition = (line: string) => !SOAK && /-w lin-kv|-w ryw-kv|--mode vv|vitest run/.test(line);
   const isTestRun = (line: string) => line.startsWith(TEST_COMMAND) || line.startsWith('npm run test:all');
   const lacksProgram = (line: string) => line.startsWith('etcdctl') && !isInstalled('etcdctl');
 
-  it.each(COMMANDS.filter((line) => !isTestRun(line) && !isRepetition(line) && !lacksProgram(line)))(
+  it.each(COMMANDS.filter((line) => !isTestRun(line) && !lacksProgram(line)))(
     '%s',
     async (line) => {
       if (line.includes('actorum serve')) await killServers();
@@ -150,6 +161,10 @@ describe('the README', () => {
     expect(Object.keys(VERDICTS).filter((part) => !COMMANDS.some((line) => line.includes(part)))).toEqual([]);
   });
 
+  it('has a command and a test for each of the five specifications and the three uses', () => {
+    expect(REQUIREMENTS.map(({ test }) => test.startsWith('test/'))).toEqual(Array(8).fill(true));
+  });
+
   it('names the test command that continuous integration runs', () => {
     expect(COMMANDS.some((line) => line.startsWith(TEST_COMMAND))).toBe(true);
     expect(readFileSync(join(ROOT, '.ci/run'), 'utf8')).toContain(TEST_COMMAND);
@@ -172,9 +187,5 @@ describe('the README', () => {
       .filter(([, { hasInstallScript }]) => hasInstallScript)
       .map(([path]) => path.split('node_modules/').at(-1));
     expect(Object.keys(readJson('package.json').allowScripts)).toEqual(expect.arrayContaining(withScripts));
-  });
-
-  it('quotes the whole echo protocol', () => {
-    expect(`${listBlocks('ts')[0]}\n`).toBe(readFileSync(join(ROOT, 'examples/protocols/echo.ts'), 'utf8'));
   });
 });
