@@ -128,8 +128,7 @@ function CountedChart(props: Counted & { readonly drawn: Drawn; readonly zoom: n
   const edges = useMemo(() => edgesOf(drawn.svg), [drawn]);
   const shown = states.length === 0 ? [root] : states;
   const stateAt = (target: EventTarget | null) => {
-    const group = (target as Element).closest('[data-state], [data-text]');
-    const id = group?.getAttribute('data-state') ?? group?.getAttribute('data-text');
+    const id = (target as Element).closest('[data-state]')?.getAttribute('data-state');
     return shown.find((state) => state.id === id);
   };
   useLayoutEffect(() => {

@@ -9,6 +9,7 @@ import { svgOf } from '../../../src/ui/charts/draw/svg.ts';
 import { overviewOf } from '../../../src/ui/charts/overview.ts';
 import { escaped } from '../../../src/util/html/markup.ts';
 import { SOAK, soakOnly } from '../../support/more.ts';
+import { listCrossedTexts } from './crossings.ts';
 import { player } from './player.ts';
 
 /**
@@ -116,6 +117,10 @@ describe.each(laidOut.map(([chart, scene]) => [nameOf(chart), chart, scene] as c
         }
       }
       expect(faults).toEqual([]);
+    });
+
+    it('has no arrow through a text', () => {
+      expect(listCrossedTexts(svgOf(chart, scene))).toEqual([]);
     });
 
     it("has every box inside its parent, below the parent's text, and beside its siblings", () => {

@@ -6,6 +6,7 @@ import { compactOf } from '../../../src/ui/charts/draw/compact.ts';
 import { drawChart } from '../../../src/ui/charts/draw/index.ts';
 import { withFittedSpans } from '../../../src/ui/charts/draw/svg.ts';
 import { soakOnly } from '../../support/more.ts';
+import { listCrossedTexts } from './crossings.ts';
 import { insurance } from './insurance.ts';
 
 /** States in a row. Every ninth can also skip to the last one. */
@@ -57,11 +58,11 @@ it('repeats a transition that leaves a state as an arrow between the outer state
 
 // The library breaks an arrow when it wraps these sequences. They were once drawn as one column.
 it.each([insurance, sequence, ...soakOnly(42, 43, 51, 60).map(createSequence)])(
-  'a large drawing has about the shape of a screen: %#',
+  'a large drawing has about the shape of a screen, and no arrow through a text: %#',
   async (machine) => {
-    const [, width = 0, height = 0] = (
-      /width="([\d.]+)" height="([\d.]+)"/.exec(await drawChart(machine)) ?? []
-    ).map(Number);
+    const svg = await drawChart(machine);
+    expect(listCrossedTexts(svg)).toEqual([]);
+    const [, width = 0, height = 0] = (/width="([\d.]+)" height="([\d.]+)"/.exec(svg) ?? []).map(Number);
     expect(Math.max(width / height, height / width)).toBeLessThan(2.5);
     expect(width * height).toBeLessThan(6_000_000);
   },

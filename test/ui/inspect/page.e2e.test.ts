@@ -37,9 +37,7 @@ const ACTIVE_TEXTS = `(() => {
   };
   return [...document.querySelectorAll('.drawing [data-state].active')].flatMap((state) => {
     const ground = painted(state.querySelector(':scope > .box'));
-    // The text of a state with inner states is drawn above its arrows.
-    const above = document.querySelector('.drawing [data-text="' + state.dataset.state + '"]');
-    return [...(above ?? state).querySelectorAll(':scope > text:not(:has(tspan)), :scope > text tspan')].map((text) => ({
+    return [...state.querySelectorAll(':scope > text:not(:has(tspan)), :scope > text tspan')].map((text) => ({
       text: text.textContent, ink: painted(text), ground,
     }));
   });

@@ -38,7 +38,29 @@ function isOnTheWay(before: Point | undefined, here: Point, after: Point | undef
 function withoutJog(line: readonly Point[]): readonly Point[] {
   const [a, b, c, ...rest] = line;
   if (a === undefined || b === undefined || c === undefined || rest.length === 0) return line;
-  if (Math.hypot(c.x - b.x, c.y - b.y) >= JOG) return line;
+  if (distance(b, c) >= JOG) return line;
   const isUpright = Math.abs(a.x - b.x) < Math.abs(a.y - b.y);
   return [isUpright ? { x: c.x, y: a.y } : { x: a.x, y: c.y }, ...rest];
+}
+
+/** The parts of a line with right angles that are outside a box. */
+export function outside(line: readonly Point[], box: Rect): Point[][] {
+  const parts: Point[][] = [line.slice(0, 1)];
+  for (const [index, to] of line.slice(1).entries()) {
+    const from = line[index]!;
+    if (overlap(spanned(from, to), box)) {
+      parts.at(-1)!.push(nearestIn(box, from));
+      parts.push([nearestIn(box, to)]);
+    }
+    parts.at(-1)!.push(to);
+  }
+  return parts.filter((part) => part.some((point) => distance(point, nearestIn(box, point)) > 0));
+}
+
+function nearestIn({ x, y, width, height }: Rect, point: Point): Point {
+  return { x: Math.min(Math.max(point.x, x), x + width), y: Math.min(Math.max(point.y, y), y + height) };
+}
+
+export function distance(a: Point, b: Point): number {
+  return Math.hypot(b.x - a.x, b.y - a.y);
 }

@@ -24,6 +24,8 @@ export type GraphPart = {
   textOf(state: StateModel): Size;
   /** The least width of a state with inner states. */
   leastWidth(state: StateModel): number;
+  /** The empty space to the left of a state's inner states, which keeps their arrows beside its text. */
+  indentOf(state: StateModel): number;
   /** The greatest width for regions that are placed in rows. */
   readonly rowWidth: number;
   /** The ratio of width to height for a long sequence of states that continues in further rows. Null for one row. */
@@ -129,7 +131,7 @@ export function graphOf(part: GraphPart, direction: Direction): ElkNode {
 
   function frameOptions(state: StateModel, text: Size): LayoutOptions {
     return {
-      'elk.padding': `[top=${Math.ceil(text.height) + (isOverview ? 2 : 14)},left=18,bottom=${isOverview ? 14 : 18},right=18]`,
+      'elk.padding': `[top=${Math.ceil(text.height) + (isOverview ? 2 : 14)},left=${18 + part.indentOf(state)},bottom=${isOverview ? 14 : 18},right=18]`,
       'elk.nodeSize.constraints': 'MINIMUM_SIZE',
       'elk.nodeSize.minimum': leastSize(Math.ceil(part.leastWidth(state)), Math.ceil(text.height)),
     };

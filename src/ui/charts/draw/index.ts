@@ -15,10 +15,9 @@ export type DrawOptions = {
  * machine always gives the same text.
  *
  * Pages that animate the drawing can use these attributes. The group of each state has `data-state` with the id of the
- * machine and the path of the state (`raft.leader.serving`). A state with inner states has a second group with
- * `data-text`, which is above the arrows. The class `active` on both highlights the state. Transitions have `data-from`
- * with their state, and `data-event` with the types of their events, separated by spaces (a space in a type is written
- * as `_`), or `always`; arrows also have `data-to`. The class `taken` highlights a transition.
+ * machine and the path of the state (`raft.leader.serving`). The class `active` highlights the state. Transitions have
+ * `data-from` with their state, and `data-event` with the types of their events, separated by spaces (a space in a type
+ * is written as `_`), or `always`; arrows also have `data-to`. The class `taken` highlights a transition.
  */
 export function drawChart(machine: AnyStateMachine, { overview = false }: DrawOptions = {}): Promise<string> {
   const model = modelOf({ machine });

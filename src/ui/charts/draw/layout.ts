@@ -3,7 +3,7 @@ import { type ChartModel, type StateModel, withInner } from '../../../runtime/in
 import { type Arrow, arrowsOf } from './arrows.ts';
 import { isLarge, isLong } from './compact.ts';
 import { type BoxContent, writer } from './content.ts';
-import { moved, overlap, type Point, type Rect, type Size, straightened } from './geometry.ts';
+import { moved, overlap, type Point, type Rect, type Size, spanned, straightened } from './geometry.ts';
 import { type Direction, graphOf } from './graph.ts';
 
 /** The positions of all elements of a drawing. */
@@ -91,6 +91,9 @@ function widestOf(chart: ChartModel, top: StateModel): number {
   return top === chart.root ? pageWidth : partWidth;
 }
 
+/** The least width, in pixels, to which the text of a state is wrapped to make room for arrows. */
+const MIN_TEXT_WIDTH = 220;
+
 /** The ratio of width to height that a large chart should have. */
 const SCREEN_RATIO = 1.5;
 
@@ -127,6 +130,9 @@ async function layoutPart(layOut: LayOut, chart: ChartModel, top: StateModel): P
 /**
  * Only the layout shows the width of boxes with inner states. If their text then fits into other columns, the layout
  * is made once more.
+ *
+ * The text of such a box stays to the left of all arrows that pass it. It gets narrower, down to `MIN_TEXT_WIDTH`, and
+ * the inner states move to the right by the rest.
  */
 async function layoutInOneWay(
   layOut: LayOut,
@@ -150,26 +156,59 @@ async function layoutInOneWay(
         return [state.id, write.box(state, isFrame ? (widths.get(state.id) ?? limits.frame) : limits.box)];
       }),
     );
+  const indents = new Map<string, number>();
   const run = async (contents: ReadonlyMap<string, BoxContent>, widths: ReadonlyMap<string, number>) => {
     const textOf = (state: StateModel) => contents.get(state.id)!;
-    const leastWidth = (state: StateModel) => widths.get(state.id) ?? textOf(state).width;
-    const graph = await layOut(
-      graphOf(
-        { isOverview: chart.isOverview, top, arrows, done, textOf, leastWidth, rowWidth, wrapRatio },
-        direction,
-      ),
-    );
-    return sceneOf(graph, arrows, contents, done);
+    const leastWidth = (state: StateModel) => Math.max(widths.get(state.id) ?? 0, textOf(state).width);
+    const indentOf = (state: StateModel) => indents.get(state.id) ?? 0;
+    const { isOverview } = chart;
+    const part = { isOverview, top, arrows, done, textOf, leastWidth, indentOf, rowWidth, wrapRatio };
+    return sceneOf(await layOut(graphOf(part, direction)), arrows, contents, done);
   };
+  const frames = withInner(top).filter(
+    (state) =>
+      state.children.length > 0 && !(chart.isOverview && state === chart.root) && !isDone(state, done),
+  );
   const contents = contentsWith(new Map());
   const first = await run(contents, new Map());
   const widths = new Map([...first.rects].map(([id, { width }]) => [id, width]));
-  const wider = contentsWith(widths);
-  const isSettled = [...wider].every(([id, { width, height }]) => {
+  for (const { id } of frames) {
+    const free = freeWidth(first, id);
+    if (free < widths.get(id)!) widths.set(id, Math.max(free, MIN_TEXT_WIDTH));
+  }
+  const fitted = contentsWith(widths);
+  for (const { id } of frames)
+    indents.set(id, Math.max(0, Math.ceil(fitted.get(id)!.width - freeWidth(first, id))));
+  const isSettled = [...fitted].every(([id, { width, height }]) => {
     const before = contents.get(id);
-    return width === before?.width && height === before.height;
+    return width === before?.width && height === before.height && !indents.get(id);
   });
-  return isSettled ? first : run(wider, widths);
+  let scene = isSettled ? first : await run(fitted, widths);
+  // The arrows can move in a new layout. None passes a text if the indent is as wide as that text.
+  for (;;) {
+    const crossed = frames.filter(({ id }) => {
+      const { width } = fitted.get(id)!;
+      return freeWidth(scene, id) < width - 1 && indents.get(id)! < width;
+    });
+    if (crossed.length === 0) return scene;
+    for (const { id } of crossed) indents.set(id, Math.ceil(fitted.get(id)!.width));
+    scene = await run(fitted, widths);
+  }
+}
+
+/** The distance from the left border of a state to the first arrow at the height of its text, or to its right border. */
+function freeWidth({ rects, contents, lines }: Scene, id: string): number {
+  const frame = rects.get(id)!;
+  const header = { ...frame, y: frame.y + 1, height: contents.get(id)!.height - 1 };
+  const segments = [...lines.values()].flatMap((line) =>
+    line.slice(1).map((to, index) => spanned(line[index]!, to)),
+  );
+  return Math.min(frame.width, ...segments.filter((one) => overlap(one, header)).map(({ x }) => x - frame.x));
+}
+
+/** Whether a state, or one around it, is laid out already. */
+function isDone({ id }: StateModel, done: ReadonlyMap<string, Scene>): boolean {
+  return [...done.values()].some(({ rects }) => rects.has(id));
 }
 
 /** Whether each arrow reaches its target. The library can lose a part of a wrapped arrow that skips states. */
@@ -240,8 +279,10 @@ function isSealed(chart: ChartModel, state: StateModel): boolean {
   if (state.children.length === 0) return false;
   const isInside = (id: string) => id.startsWith(`${state.id}.`);
   return withInner(chart.root).every((source) =>
-    source.transitions.every(({ targetIds }) =>
-      targetIds.every((id) => isInside(id) === isInside(source.id) || (source === state && isInside(id))),
+    source.transitions.every(
+      ({ targetIds }) =>
+        targetIds.every((id) => isInside(id) === isInside(source.id)) ||
+        (source === state && targetIds.every(isInside)),
     ),
   );
 }

@@ -19,9 +19,8 @@ export const CHART_STYLE = drawingStyle(`
 .chart { font-family: ${FONTS}; }
 .chart .card { fill: var(--paper); }
 .chart .box { fill: var(--inner); stroke: var(--edge); stroke-width: 1.2; }
-.chart .odd > .box, .chart .odd > .plate { fill: var(--frame); }
-.chart .even > .box, .chart .even > .plate { fill: var(--paper); }
-.chart .plate { opacity: 0.85; }
+.chart .odd > .box { fill: var(--frame); }
+.chart .even > .box { fill: var(--paper); }
 .chart .region > .box { stroke-dasharray: 6 4; }
 .chart .ring { fill: none; stroke: var(--edge); }
 .chart .rule { stroke: var(--edge); stroke-width: 1; }
@@ -38,7 +37,6 @@ export const CHART_STYLE = drawingStyle(`
 .chart .effect { fill: var(--effect); }
 .chart .note { font-size: 11.5px; }
 .chart .active > .box { fill: var(--lit); stroke: var(--glow); stroke-width: 2; }
-.chart .active > .plate { fill: var(--lit); }
 .chart .taken .way { stroke: var(--glow); stroke-width: 2.4; }
 .chart .taken .label { stroke: var(--glow); }
 .chart .taken .tip { fill: var(--glow); }

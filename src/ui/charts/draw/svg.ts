@@ -8,7 +8,7 @@ import { escaped } from '../../../util/html/markup.ts';
 import type { Arrow } from './arrows.ts';
 import { anyOf, dotOf } from './arrows.ts';
 import { type BoxContent, ROLES } from './content.ts';
-import { moved, overlap, type Point, type Rect, spanned } from './geometry.ts';
+import { distance, outside, type Point, type Rect } from './geometry.ts';
 import type { Scene } from './layout.ts';
 import { CHART_STYLE } from './style.ts';
 import { LINE_HEIGHT, measure, type TextLine, type TextRole, type TextSpan } from './text.ts';
@@ -62,15 +62,11 @@ export function svgOf(chart: ChartModel, scene: Scene): string {
     `<title>${root.key === '' ? 'A statechart' : `The statechart ${escaped(title)}`}</title>`,
     `<style>\n${CHART_STYLE}\n</style>`,
     `<rect class="card" x="${-MARGIN}" y="${-MARGIN}" width="${width}" height="${height}" rx="10"/>`,
-    // Arrows to inner states are drawn above the frame of a state, and below its text.
-    ...framed.map((state) => stateOf(scene, state, [])),
+    // Arrows to inner states are drawn above the frame of a state.
+    ...framed.map((state) => stateOf(scene, state)),
     ...frames.map((state) => beginningOf(scene, state)),
     ...scene.arrows.map((arrow) => arrowOf(scene, arrow)),
-    ...framed.map(
-      (state) =>
-        `<g class="${depthOf(state)}" data-text="${escaped(state.id)}">\n${textOf(scene, state)}\n</g>`,
-    ),
-    ...boxes.map((state) => stateOf(scene, state, [textOf(scene, state)])),
+    ...boxes.map((state) => stateOf(scene, state)),
     ...(below === 0 ? [] : [lineOf(legend, right, scene.height + LEGEND_HEIGHT, 'end')]),
     '</svg>',
     '',
@@ -86,8 +82,8 @@ function depthOf({ path }: StateModel): string {
   return path !== '' && path.split('.').length % 2 === 1 ? 'odd' : 'even';
 }
 
-function stateOf({ rects }: Scene, state: StateModel, inner: readonly string[]): string {
-  const at = rects.get(state.id)!;
+function stateOf(scene: Scene, state: StateModel): string {
+  const at = scene.rects.get(state.id)!;
   const kinds = ['state', hasInner(state) ? depthOf(state) : 'leaf', ...(state.isRegion ? ['region'] : [])];
   const border = [`<rect class="box" ${rectOf(at)} rx="${state.type === 'history' ? n(at.width / 2) : 8}"/>`];
   if (state.type === 'final') {
@@ -97,33 +93,19 @@ function stateOf({ rects }: Scene, state: StateModel, inner: readonly string[]):
   return [
     `<g class="${kinds.join(' ')}" data-state="${escaped(state.id)}">`,
     ...border,
-    ...inner,
+    textOf(scene, state),
     '</g>',
   ].join('\n');
 }
 
-/** The text of a state. If an arrow crosses it, a rectangle behind the text keeps it readable. */
-function textOf({ rects, contents, lines }: Scene, { id, children }: StateModel): string {
+function textOf({ rects, contents }: Scene, { id }: StateModel): string {
   const at = rects.get(id)!;
   const content = contents.get(id)!;
-  const plates = content.placed
-    .map(({ block, ...place }) => {
-      const { x, y } = moved(place, at);
-      return { x: x - 3, y: y - 1, width: block.width + 6, height: block.height + 2 };
-    })
-    .filter((plate) => children.length > 0 && isCrossed(plate, lines))
-    .map((plate) => `<rect class="plate" ${rectOf(plate)}/>`);
   const rules = content.rules.map((rule) => {
     const y = n(at.y + rule);
     return `<line class="rule" x1="${n(at.x)}" y1="${y}" x2="${n(at.x + at.width)}" y2="${y}"/>`;
   });
-  return [...plates, ...rules, ...contentOf(content, at, id)].join('\n');
-}
-
-function isCrossed(plate: Rect, lines: Scene['lines']): boolean {
-  return [...lines.values()].some((line) =>
-    line.slice(1).some((to, index) => overlap(plate, spanned(line[index]!, to))),
-  );
+  return [...rules, ...contentOf(content, at, id)].join('\n');
 }
 
 /** The dot that points to the initial state, and the box "any state". */
@@ -137,7 +119,7 @@ function beginningOf({ rects, lines }: Scene, state: StateModel): string {
     const radius = dot.width / 2;
     const [x, y] = [n(start.x - direction.x * radius), n(start.y - direction.y * radius)];
     parts.push(`<circle class="dot" cx="${x}" cy="${y}" r="${n(radius)}"/>`);
-    parts.push(wayOf(lines.get(dotOf(state)) ?? []));
+    parts.push(wayOf([lines.get(dotOf(state)) ?? []]));
   }
   const any = rects.get(anyOf(state));
   if (any !== undefined) {
@@ -150,11 +132,12 @@ function beginningOf({ rects, lines }: Scene, state: StateModel): string {
 
 function arrowOf(scene: Scene, { source, lines, transitions, label }: Arrow): string {
   const at = scene.labels.get(lines[0]?.id ?? '')!;
+  const box = { ...at, width: label.width, height: label.height };
   const targets = lines.map(({ to }) => to).join(' ');
   return [
     `<g class="arrow" data-from="${escaped(source.id)}" data-to="${escaped(targets)}" data-event="${eventsOf(transitions)}">`,
-    ...lines.map(({ id }) => wayOf(scene.lines.get(id) ?? [])),
-    `<rect class="label" ${rectOf({ ...at, width: label.width, height: label.height })} rx="5"/>`,
+    ...lines.map(({ id }) => wayOf(outside(scene.lines.get(id) ?? [], box))),
+    `<rect class="label" ${rectOf(box)} rx="5"/>`,
     ...contentOf(label, at, source.id),
     '</g>',
   ].join('\n');
@@ -198,29 +181,27 @@ export function withFittedSpans(svg: string): string {
 
 const UNESCAPED = new Map([...'&<>"\''].map((letter) => [escaped(letter), letter]));
 
-/** A line with round corners, and the tip of an arrow at its end. */
-function wayOf(points: readonly Point[]): string {
-  const [start, ...rest] = points;
-  const end = rest.at(-1);
-  if (start === undefined || end === undefined) return '';
-  const before = points.at(-2)!;
+/** An arrow with a tip at its end. It has several parts if its label interrupts it. */
+function wayOf(parts: readonly (readonly Point[])[]): string {
+  const last = parts.at(-1) ?? [];
+  const [before, end] = [last.at(-2), last.at(-1)];
+  if (before === undefined || end === undefined) return '';
   const direction = directionOf(before, end);
-  const parts = [`M${n(start.x)} ${n(start.y)}`];
-  for (const [index, here] of points.entries()) {
-    const from = points[index - 1];
-    const to = points[index + 1];
-    if (from === undefined) continue;
-    if (to === undefined) {
-      parts.push(`L${n(here.x - direction.x * TIP * 0.8)} ${n(here.y - direction.y * TIP * 0.8)}`);
-      continue;
-    }
-    const [into, out] = [toward(here, from), toward(here, to)];
-    parts.push(`L${n(into.x)} ${n(into.y)}Q${n(here.x)} ${n(here.y)} ${n(out.x)} ${n(out.y)}`);
-  }
+  const shaftEnd = { x: end.x - direction.x * TIP * 0.8, y: end.y - direction.y * TIP * 0.8 };
+  const shaft = parts.map((points) => pathOf(points, points === last ? shaftEnd : points.at(-1)!));
   const back = { x: end.x - direction.x * TIP, y: end.y - direction.y * TIP };
   const side = { x: direction.y * 4, y: direction.x * 4 };
   const tip = `M${n(end.x)} ${n(end.y)}L${n(back.x + side.x)} ${n(back.y + side.y)}L${n(back.x - side.x)} ${n(back.y - side.y)}Z`;
-  return `<path class="way" d="${parts.join('')}"/><path class="tip" d="${tip}"/>`;
+  return `<path class="way" d="${shaft.join('')}"/><path class="tip" d="${tip}"/>`;
+}
+
+/** A line with round corners, which stops at `end` instead of its last point. */
+function pathOf(points: readonly Point[], end: Point): string {
+  const corners = points.slice(1, -1).map((here, index) => {
+    const [into, out] = [toward(here, points[index]!), toward(here, points[index + 2]!)];
+    return `L${n(into.x)} ${n(into.y)}Q${n(here.x)} ${n(here.y)} ${n(out.x)} ${n(out.y)}`;
+  });
+  return `M${n(points[0]!.x)} ${n(points[0]!.y)}${corners.join('')}L${n(end.x)} ${n(end.y)}`;
 }
 
 /** The direction of a horizontal or vertical line. Ignores rounding errors. */
@@ -231,7 +212,7 @@ function directionOf(from: Point, to: Point): Point {
 
 /** The point at the distance of the corner's radius from `from` towards `to`, at most halfway. */
 function toward(from: Point, to: Point): Point {
-  const length = Math.hypot(to.x - from.x, to.y - from.y);
+  const length = distance(from, to);
   const share = length === 0 ? 0 : Math.min(BEND, length / 2) / length;
   return { x: from.x + (to.x - from.x) * share, y: from.y + (to.y - from.y) * share };
 }

@@ -138,8 +138,8 @@ export function light(
 ): void {
   // The chart's root state is always active, so it is not highlighted.
   const lit = active.slice(1);
-  for (const element of within.querySelectorAll('[data-state], [data-text]')) {
-    const state = element.getAttribute('data-state') ?? element.getAttribute('data-text') ?? '';
+  for (const element of within.querySelectorAll('[data-state]')) {
+    const state = element.getAttribute('data-state') ?? '';
     element.classList.toggle('active', lit.includes(state));
   }
   const taken = ignored ? null : wayTaken(within, event, activeIds(chart, from), active);
