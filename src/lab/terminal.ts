@@ -6,6 +6,7 @@ import {
 } from './experiments/experiment.ts';
 import { type ExperimentResult, holds, type LabResults } from './lab.ts';
 import { titleOf } from './strategies/index.ts';
+import { VECTOR_NOTATION } from './strategies/strategy.ts';
 
 const STRATEGY_COLUMNS = 46;
 /** These experiments always print their evidence: the lost writes beside their acknowledgements. */
@@ -26,12 +27,14 @@ const WORDS: { readonly [outcome in StrategyOutcome]?: (clients: string, count: 
 /** The results for a terminal: for each experiment its question, a line for each strategy, and the conclusion. */
 export function printed({ options, found }: LabResults, withDetails: boolean): string {
   const { nodes, skewMs, epsilonMs = skewMs, seed } = options;
-  const settings = `(${nodes} nodes, the fast clock is ${skewMs} ms ahead, ε is ${epsilonMs} ms, seed ${seed})\n`;
-  return [...found.map((one) => experimentText(one, withDetails)), settings].join('\n');
+  const settings = `(${nodes} nodes, clock skew ${skewMs} ms, ε ${epsilonMs} ms, seed ${seed})\n`;
+  const texts = found.map((one) => experimentText(one, withDetails));
+  const notation = texts.some((text) => /\{\S+:\d/.test(text)) ? [wrapped(VECTOR_NOTATION)] : [];
+  return [...texts, ...notation, settings].join('\n');
 }
 
 function experimentText({ experiment, finding }: ExperimentResult, withDetails: boolean): string {
-  const { name, title, question, lesson } = experiment;
+  const { name, title } = experiment;
   const withEvidence = withDetails || DEMONSTRATIONS.includes(name);
   const verdicts = finding.verdicts.flatMap((verdict) => {
     const mark = holds(verdict) ? '' : ` (expected: ${verdict.expected.join(' or ')})`;
@@ -45,10 +48,8 @@ function experimentText({ experiment, finding }: ExperimentResult, withDetails: 
     ...alignColumns(table.rows),
     '',
   ]);
-  const [conclusion = ''] = lesson.split(/(?<=\.) /);
-  return [`${title} (${name})\n`, wrapped(question), ...verdicts, '', ...tables, wrapped(conclusion)].join(
-    '\n',
-  );
+  const [question, conclusion] = [wrapped(finding.question), finding.conclusions.map(wrapped).join('')];
+  return [`${title} (${name})\n`, question, ...verdicts, '', ...tables, conclusion].join('\n');
 }
 
 /** Experiments without stories have measurements, which the summary of the verdict contains. */

@@ -40,7 +40,7 @@ async function run(...args: string[]): Promise<string> {
 describe('actorum lab', () => {
   it('explains in plain language which write is lost, and how to see it', async () => {
     const text = await run(...QUICK);
-    expect(text).toMatch(/^A fast clock beats a later write \(skew-loss\)\n\nAlice writes at a node/);
+    expect(text).toMatch(/^Two concurrent writes and clock skew \(skew-loss\)\n\nAlice writes the value w1/);
     expect(text).toMatch(/\n {2}Wall clock, last writer wins +Bob's later write is lost\n/);
     expect(text).toMatch(/\n {2}Dotted version vectors +both writes are kept side by side\n/);
     expect(text).toContain('belongs to the fastest clock, not to the latest write.');

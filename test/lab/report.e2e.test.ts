@@ -41,14 +41,14 @@ describe('the report of the lab', () => {
     });
     expect(hashes).toMatchInlineSnapshot(`
       [
-        "skew-loss 8fa5fb4f980a98fc",
-        "causal-skew f9fc878d29913fbd",
-        "backward-step 33266800ad4a89f5",
-        "tombstone 406f2566cae56db0",
-        "metadata ffc5b553896d29e1",
-        "siblings 016d1e4a63ab0be1",
-        "commit-wait 0842b07e5058a082",
-        "amnesia 68de5453f9d7ba9a",
+        "skew-loss a790dc1402d0c8b4",
+        "causal-skew 86cfe2d32835d168",
+        "backward-step cebf2584571b98b8",
+        "tombstone 060206554c3187c9",
+        "metadata 10c831643f6eff0d",
+        "siblings 783c0360527d5810",
+        "commit-wait 3685c0f661ac8ec1",
+        "amnesia f198768de8d8dee5",
       ]
     `);
   });
@@ -70,16 +70,28 @@ describe('the report of the lab', () => {
     for (const { file } of figures) expect(text).toContain(`(clocks/${file})`);
   });
 
-  it('begins with a lost write if there is one', () => {
-    const lead = (text: string) => text.slice(text.indexOf('<body>'), text.indexOf('<table'));
-    expect(lead(html)).toContain(
-      'Alice writes at n3, whose clock is 500 ms fast. 213 ms later Bob writes\nat n1',
-    );
-    expect(lead(html)).toContain("Bob's write is lost</b>");
-    expect(lead(html).match(/Lamport diagram/g)).toHaveLength(2);
+  it.each([
+    [500, 'w2'],
     // The clock is ahead by less than the time between the writes, so Bob's write has the highest timestamp.
-    const kept = runLab({ strategies: STRATEGIES, skewMs: 90, nodes: 3, seed: 1 }, ['skew-loss']);
-    expect(lead(page(kept))).not.toContain('is lost');
+    [90, 'w1'],
+  ])('begins with a lost write, and the same write as a sibling, at a skew of %i ms', (skewMs, id) => {
+    const text = page(runLab({ strategies: STRATEGIES, skewMs, nodes: 3, seed: 1 }, ['skew-loss']));
+    const lead = text.slice(text.indexOf('<body>'), text.indexOf('<table'));
+    expect(lead).toContain(`whose clock is ${skewMs} ms fast`);
+    const [lost, kept, ...others] = lead.match(/<figure.*?<\/figure>/gs) ?? [];
+    expect(lost).toMatch(new RegExp(`Wall clock.*${id} is lost.*${id} acknowledged, but lost`));
+    expect(kept).toMatch(
+      new RegExp(`Version vectors.*${id} is kept as a sibling.*ends with siblings w1, w2`),
+    );
+    expect(others).toEqual([]);
+  });
+
+  it('begins without a lost write if no strategy has lost one', () => {
+    const strategies = STRATEGIES.filter(({ keepsSiblings }) => keepsSiblings);
+    const text = page(runLab({ strategies, skewMs: 500, nodes: 3, seed: 1 }, ['skew-loss']));
+    expect(text.match(/<header>.*<\/header>/s)![0].match(/<figcaption>.*?<\/figcaption>/g)).toEqual([
+      expect.stringContaining('both writes are kept as siblings'),
+    ]);
   });
 
   it('draws only the nodes that have events', () => {
@@ -116,13 +128,23 @@ describe.skipIf(executable === null)(
 
     it.each([
       [400, 'light'],
+      [1300, 'dark'],
       ...soakOnly([400, 'dark'] as const, [1600, 'light'] as const, [1600, 'dark'] as const),
     ] as const)('sends no requests, and fits into %i px, %s', async (width, colorScheme) => {
       const tab = await browser.newPage({ viewport: { width, height: 900 }, colorScheme });
       const { requests, errors } = watch(tab);
       await tab.goto(address, { waitUntil: 'load' });
       const found = await tab.evaluate<Layout>(LAYOUT);
+      const [lost, kept] = await Promise.all(
+        (await tab.locator('header figure svg').all()).map((picture) => picture.boundingBox()),
+      );
+      const tableOverflow = await tab
+        .locator('#verdicts .scroll')
+        .evaluate((box) => box.scrollWidth - box.clientWidth);
       await tab.close();
+      expect(tableOverflow).toBe(0);
+      expect(lost!.y).toBeLessThan(900);
+      if (width > 1000) expect(kept!.y).toBe(lost!.y);
       expect(requests).toEqual([address]);
       expect(errors).toEqual([]);
       expect(found.dangling).toEqual([]);

@@ -6,10 +6,12 @@ import type { Strategy } from '../strategies/strategy.ts';
 import {
   type Curve,
   type Experiment,
+  type Explanation,
   type LabOptions,
   namesOf,
   type StrategyOutcome,
   type StrategyVerdict,
+  selectExplanations,
   settingsFor,
 } from './experiment.ts';
 import { skewLoss } from './schedules.ts';
@@ -73,7 +75,8 @@ function expectedOf(
 function verdictOn(strategy: Strategy, options: LabOptions): StrategyVerdict {
   const { skewMs, epsilonMs = skewMs } = options;
   const within = runChains(strategy, options, skewMs, epsilonMs);
-  const beyond = runChains(strategy, options, 3 * epsilonMs, epsilonMs);
+  const beyondMs = 3 * Math.max(1, epsilonMs);
+  const beyond = runChains(strategy, options, beyondMs, epsilonMs);
   const latency = `${within.latencyMs.toFixed(0)} ms`;
   return {
     strategy: strategy.name,
@@ -82,7 +85,7 @@ function verdictOn(strategy: Strategy, options: LabOptions): StrategyVerdict {
     summary: `${within.inversions} of ${PAIRS} writes out of order, ${latency} to wait`,
     evidence: [
       `clocks within ±${skewMs} ms: ${within.inversions} of ${PAIRS} writes have a timestamp below that of a write that was acknowledged before they began; acknowledged after ${latency} on average`,
-      `clocks wrong by up to ±${3 * epsilonMs} ms, three times what the nodes believe: ${beyond.inversions} of ${PAIRS}`,
+      `clocks wrong by up to ±${beyondMs} ms, more than the ε of ${epsilonMs} ms: ${beyond.inversions} of ${PAIRS}`,
     ],
   };
 }
@@ -91,7 +94,7 @@ function curvesOf(strategy: Strategy, options: LabOptions): Curve[] {
   const believed = options.epsilonMs ?? options.skewMs;
   const points = (xs: readonly number[], of: (x: number) => number) =>
     xs.map((x) => ({ series: strategy.name, x, y: of(x) }));
-  return [
+  const curves = [
     {
       name: 'latency',
       title: 'What it costs: time to the acknowledgement',
@@ -106,6 +109,37 @@ function curvesOf(strategy: Strategy, options: LabOptions): Curve[] {
       y: `writes of ${PAIRS}`,
       points: points(ERRORS, (error) => runChains(strategy, options, error * believed, believed).inversions),
     },
+  ];
+  // The errors of the second curve are multiples of ε.
+  return believed === 0 ? curves.slice(0, 1) : curves;
+}
+
+function listExplanations({ skewMs, epsilonMs = skewMs }: LabOptions): Explanation[] {
+  const ordered =
+    skewMs <= epsilonMs
+      ? `Every clock is within ε, so with commit-wait a write that begins after an acknowledgement gets a higher timestamp, even if no message links the two. This is external consistency.`
+      : `The clock error exceeds ε, so commit-wait promises no order. In this run, the pauses between the writes hide the excess.`;
+  return [
+    [
+      ['wall', 'hybrid'],
+      'lost',
+      'Without a wait, a write at a slow clock can get a lower timestamp than an earlier write.',
+    ],
+    [
+      ['wall', 'hybrid'],
+      'kept',
+      'In this run, the clocks are accurate enough to order the writes without a wait.',
+    ],
+    [
+      ['commit-wait'],
+      'kept',
+      `${ordered} Each write waits for twice ε. Waiting orders writes, and does not merge them.`,
+    ],
+    [
+      ['commit-wait'],
+      'lost',
+      `The clock error of ${skewMs} ms exceeds the ε of ${epsilonMs} ms, so writes are out of order despite commit-wait, and no error says so.`,
+    ],
   ];
 }
 
@@ -122,20 +156,21 @@ function believing(strategy: Strategy, uncertaintyMs: number): Strategy {
 export const commitWaitExperiment: Experiment = {
   name: 'commit-wait',
   title: 'Waiting out clock uncertainty',
-  question:
-    'A clock with a known error gives an interval instead of a time. A write gets the latest time in the interval, and is acknowledged when that time has definitely passed. What does the wait buy, and when does it fail?',
-  lesson:
-    'A write that begins after an acknowledgement gets a higher timestamp, anywhere in the cluster, even if no message links the two. This is external consistency. It costs twice the uncertainty on every write. It holds while every clock is within its bound; beyond that, writes are out of order, and no error says so. One of two concurrent writes is still lost: waiting orders writes, and does not merge them.',
   run(options) {
     // The other strategies make no promise about the order in time.
     const timed = options.strategies.filter(({ name }) => ['wall', 'hybrid', 'commit-wait'].includes(name));
     const waiting = timed.filter(({ name }) => name === 'commit-wait');
     const { epsilonMs = options.skewMs } = options;
     const strategies = waiting.flatMap((strategy) =>
-      [epsilonMs, Math.floor(epsilonMs / 8)].map((ms) => believing(strategy, ms)),
+      [...new Set([epsilonMs, Math.floor(epsilonMs / 8)])].map((ms) => believing(strategy, ms)),
     );
+    const verdicts = timed.map((strategy) => verdictOn(strategy, options));
+    const unmeasured = 'This experiment measures only the strategies wall, hybrid and commit-wait.';
     return {
-      verdicts: timed.map((strategy) => verdictOn(strategy, options)),
+      question: `With commit-wait, a node assumes that its clock is wrong by at most ε, here ${epsilonMs} ms. A write gets the latest possible time, and is acknowledged when that time has definitely passed. Clients write one after another at random nodes, whose clocks are ${options.skewMs === 0 ? 'right' : `wrong by up to ${options.skewMs} ms`}. Are the timestamps in the order of the writes?`,
+      conclusions:
+        timed.length === 0 ? [unmeasured] : selectExplanations(verdicts, listExplanations(options)),
+      verdicts,
       stories: skewLoss.run({ ...options, strategies }).stories,
       curves: waiting.flatMap((strategy) => curvesOf(strategy, options)),
     };

@@ -7,11 +7,8 @@ import type { StampedVersion, Strategy, StrategySettings } from '../strategies/s
 export type Experiment = {
   /** The name on the command line. */
   readonly name: string;
+  /** Names the schedule. It claims no result, because that depends on the options. */
   readonly title: string;
-  /** The question of the experiment in a few sentences. */
-  readonly question: string;
-  /** The explanation of the results. */
-  readonly lesson: string;
   run(options: LabOptions): LabFinding;
 };
 
@@ -26,6 +23,10 @@ export type LabOptions = {
 };
 
 export type LabFinding = {
+  /** The schedule and its question in a few sentences. It introduces the ids of the writes, such as `w1`. */
+  readonly question: string;
+  /** The explanation of the results. Each sentence is about strategies that ran, and about the outcome that they had. */
+  readonly conclusions: readonly string[];
   /** One for each strategy, in the order of the strategies. */
   readonly verdicts: readonly StrategyVerdict[];
   /** The runs of the script under each strategy, which are drawn side by side. */
@@ -51,8 +52,13 @@ export const OUTCOMES = {
   refused: { kind: 'good', word: 'refused', meaning: 'the harmful write was refused with an error' },
   dropped: {
     kind: 'fair',
-    word: 'one dropped',
+    word: 'dropped',
     meaning: 'the earlier of two concurrent writes is lost without an error',
+  },
+  missed: {
+    kind: 'fair',
+    word: 'missed conflicts',
+    meaning: 'concurrent writes are taken for corrections, and are lost without an error',
   },
   confused: {
     kind: 'fair',
@@ -100,6 +106,24 @@ export type Expected = {
   readonly [strategy: string]: readonly StrategyOutcome[];
   readonly others: readonly StrategyOutcome[];
 };
+
+/** An explanation, with the strategies that it is about and the outcome that it explains. */
+export type Explanation = readonly [strategies: readonly string[], outcome: StrategyOutcome, text: string];
+
+/** The strategies that keep a vector for each version, and all strategies with vectors. */
+export const VERSION_VECTORS = ['client-vectors', 'pruned', 'dotted'];
+export const ALL_VECTORS = [...VERSION_VECTORS, 'server-vectors'];
+
+/** Selects the explanations that apply: one of their strategies ran, and all that ran had their outcome. */
+export function selectExplanations(
+  verdicts: readonly StrategyVerdict[],
+  explanations: readonly Explanation[],
+): string[] {
+  return explanations.flatMap(([strategies, explained, text]) => {
+    const own = verdicts.filter(({ strategy }) => strategies.includes(strategy));
+    return own.length > 0 && own.every(({ outcome }) => outcome === explained) ? [text] : [];
+  });
+}
 
 /** Determines the verdict from the versions that are left at the end of a run. */
 export function verdictOf(story: Story, expected: Expected): StrategyVerdict {
@@ -183,7 +207,9 @@ function outcomeOf(story: Story): StrategyOutcome {
 const LISTED = 6;
 
 function listed(versions: readonly StampedVersion[]): string {
-  const some = versions.slice(0, LISTED).map(({ id, stamp }) => `${id} ${stamp}`);
+  const some = versions
+    .slice(0, LISTED)
+    .map(({ id, stamp }) => `${id} ${stamp.startsWith('{') ? stamp : `with stamp ${stamp}`}`);
   if (versions.length > LISTED) some.push(`and ${versions.length - LISTED} more`);
   return some.join(', ') || 'nothing';
 }

@@ -1,4 +1,5 @@
 import { groups, sum } from 'd3-array';
+import { counted, formatNumber } from '../../util/format.ts';
 import { Prng } from '../../util/prng.ts';
 import { gather, type Script, type ScriptStep } from '../script.ts';
 import { tell } from '../story.ts';
@@ -9,11 +10,13 @@ import {
   type Experiment,
   namesOf,
   type StrategyVerdict,
+  selectExplanations,
   settingsFor,
 } from './experiment.ts';
 
 /** The numbers of nodes in the curves. */
 const SIZES = [3, 5, 10, 20, 35, 50, 100, 200] as const;
+const LARGEST = SIZES.at(-1)!;
 /** The number of replicas of a key that is not on all nodes. */
 const FEW = 3;
 /** The most entries of a pruned vector. */
@@ -61,6 +64,8 @@ type Price = {
   readonly nodes: number;
   readonly entries: number;
   readonly bytes: number;
+  /** The most versions that a replica holds. */
+  readonly versions: number;
   readonly missed: number;
   readonly false: number;
 };
@@ -106,11 +111,59 @@ function verdictOn({ name }: Strategy, prices: readonly (readonly Price[])[]): S
   const [all, few] = own.map((some) => Math.max(...some.map(({ bytes }) => bytes)));
   return {
     strategy: name,
-    outcome: missed > 0 ? 'dropped' : wrong > 0 ? 'confused' : 'kept',
+    outcome: missed > 0 ? 'missed' : wrong > 0 ? 'confused' : 'kept',
     expected: EXPECTED[name] ?? EXPECTED.others,
-    summary: `${missed} conflicts missed, ${wrong} false; up to ${all} bytes per key, ${few} with ${FEW} replicas`,
+    summary: `${counted(missed, 'conflict')} missed, ${wrong} false; up to ${all} bytes per key, ${few} with ${FEW} replicas`,
     evidence: [],
   };
+}
+
+/** Explains the sizes in the largest cluster, and the mistakes. */
+function concludeFrom(prices: readonly (readonly Price[])[], verdicts: readonly StrategyVerdict[]): string[] {
+  /** The prices of a strategy with all and with few replicas; empty if it did not run. */
+  const pricesOf = (name: string) =>
+    prices.flat().filter(({ strategy, nodes }) => strategy === name && nodes === LARGEST);
+  const [uncapped, uncappedOnFew] = pricesOf('client-vectors');
+  const [capped, cappedOnFew] = pricesOf('pruned');
+  const [dotted, dottedOnFew] = pricesOf('dotted');
+  const sizes = (all?: Price, few?: Price) =>
+    `${formatNumber(all?.bytes ?? 0)} bytes if all ${LARGEST} nodes hold the key, and ${formatNumber(few?.bytes ?? 0)} if ${FEW} do`;
+  return selectExplanations(verdicts, [
+    [
+      ['client-vectors'],
+      'kept',
+      `Vectors with an entry for each client are exact, and grow with the clients that wrote the key: ${sizes(uncapped, uncappedOnFew)}.`,
+    ],
+    [
+      ['pruned'],
+      'confused',
+      `Capped vectors take ${sizes(capped, cappedOnFew)}. A vector that has lost entries no longer covers the versions that it replaced, so these come back from other replicas as false siblings, each with its own vector.${compareVersions(capped, uncapped)}`,
+    ],
+    [
+      ['dotted'],
+      'kept',
+      `Dotted vectors are exact, and grow with the replicas instead: ${sizes(dotted, dottedOnFew)}.`,
+    ],
+    [
+      ['server-vectors'],
+      'confused',
+      'One vector for the key cannot say which siblings a client had read, so replaced versions stay.',
+    ],
+    [
+      ['wall', 'lamport', 'hybrid', 'commit-wait'],
+      'missed',
+      'A timestamp is small, but cannot tell a conflict from a correction.',
+    ],
+  ]);
+}
+
+/** A sentence on the number of versions that capped vectors leave, compared with uncapped ones if those ran. */
+function compareVersions(capped: Price | undefined, uncapped: Price | undefined): string {
+  if (capped === undefined) return '';
+  const held = ` On ${LARGEST} replicas, the key has ${counted(capped.versions, 'version')}`;
+  if (uncapped === undefined) return `${held}.`;
+  const ratio = (capped.bytes / uncapped.bytes).toFixed(1);
+  return `${held} instead of ${uncapped.versions}, and so ${ratio} times the bytes of uncapped vectors.`;
 }
 
 const EXPECTED: Expected = {
@@ -118,16 +171,12 @@ const EXPECTED: Expected = {
   dotted: ['kept'],
   'server-vectors': ['confused'],
   pruned: ['confused'],
-  others: ['dropped'],
+  others: ['missed'],
 };
 
 export const metadataExperiment: Experiment = {
   name: 'metadata',
   title: 'The cost of tracking causality',
-  question:
-    'Vectors tell concurrent writes from later ones. How long do they get when a cluster grows from 3 to 200 nodes, with as many clients as nodes? What happens when they are pruned?',
-  lesson:
-    'Vectors with an entry for each client grow with every client that ever wrote the key. With dots, they have an entry for each replica: on three nodes they stop growing, and stay exact. If every node holds the key, dots save nothing. Pruning does not bound the total size. A version that has lost entries no longer covers the versions that it replaced, so these come back as false siblings, which can cost more than pruning saved. A timestamp is tiny, but cannot tell a conflict from a correction.',
   run(options) {
     // The clocks are right here. Waiting for them would only change the schedule.
     const settings = { ...settingsFor(options), maxEntries: MAX_ENTRIES, uncertaintyMs: 0 };
@@ -135,15 +184,19 @@ export const metadataExperiment: Experiment = {
       SIZES.flatMap((nodes) => {
         const script = metadataScript(nodes, replicasOf(nodes), options.seed);
         return options.strategies.map((strategy): Price => {
-          const { entries, bytes, anomalies } = tell(script, strategy, settings);
+          const { entries, bytes, anomalies, shown } = tell(script, strategy, settings);
+          const versions = Math.max(...Object.values(shown).map(({ length }) => length));
           const mistakes = { missed: anomalies.lost.length, false: anomalies.falseSiblings.length };
-          return { strategy: strategy.name, nodes, entries, bytes, ...mistakes };
+          return { strategy: strategy.name, nodes, entries, bytes, versions, ...mistakes };
         });
       }),
     );
+    const verdicts = options.strategies.map((strategy) => verdictOn(strategy, prices));
     return {
+      question: `Vectors tell concurrent writes from later ones. How long do they get when a cluster grows from ${SIZES[0]} to ${LARGEST} nodes, with as many clients as nodes? What happens when each is capped at ${MAX_ENTRIES} entries?`,
+      conclusions: concludeFrom(prices, verdicts),
       stories: [],
-      verdicts: options.strategies.map((strategy) => verdictOn(strategy, prices)),
+      verdicts,
       curves: curvesOf(prices),
       tables: REPLICATIONS.map(({ title }, i) => tabulate(title, prices[i] ?? [])),
     };

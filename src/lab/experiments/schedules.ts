@@ -3,17 +3,24 @@ import { after, exchange, type ScriptStep } from '../script.ts';
 import { tell } from '../story.ts';
 import type { Strategy, StrategySettings } from '../strategies/strategy.ts';
 import {
+  ALL_VECTORS,
   type Expected,
   type Experiment,
+  type Explanation,
   type LabOptions,
   namesOf,
   type StrategyOutcome,
+  selectExplanations,
   settingsFor,
+  VERSION_VECTORS,
   verdictOf,
 } from './experiment.ts';
 
 /** An experiment that runs one script under every strategy, and checks the versions that are left. */
 type Schedule = Omit<Experiment, 'run'> & {
+  question(options: LabOptions): string;
+  /** Those that match the verdicts become the conclusions. */
+  explanations(options: LabOptions): readonly Explanation[];
   /** How far the clock of the first node is ahead; 0 by default. */
   skewMs?(options: LabOptions): number;
   /**
@@ -27,12 +34,10 @@ type Schedule = Omit<Experiment, 'run'> & {
   variants?(strategy: Strategy): readonly Strategy[];
 };
 
-function scripted({ name, title, question, lesson, variants, ...schedule }: Schedule): Experiment {
+function scripted({ name, title, variants, ...schedule }: Schedule): Experiment {
   return {
     name,
     title,
-    question,
-    lesson,
     run(options) {
       const nodes = namesOf(options.nodes);
       const [first, second] = new Prng(options.seed).shuffled(nodes) as [string, string];
@@ -49,7 +54,9 @@ function scripted({ name, title, question, lesson, variants, ...schedule }: Sche
       const strategies = options.strategies.flatMap((one) => [...(variants?.(one) ?? []), one]);
       const stories = strategies.map((strategy) => tell(script, strategy, settings));
       const expected = allowingSmallEpsilon(schedule.expected(options), options);
-      return { stories, verdicts: stories.map((story) => verdictOf(story, expected)), curves: [] };
+      const verdicts = stories.map((story) => verdictOf(story, expected));
+      const conclusions = selectExplanations(verdicts, schedule.explanations(options));
+      return { question: schedule.question(options), conclusions, stories, verdicts, curves: [] };
     },
   };
 }
@@ -75,13 +82,71 @@ function atSkew(options: LabOptions, otherwise: StrategyOutcome): readonly Strat
   return [options.skewMs > gapMs ? 'lost' : otherwise];
 }
 
+function describeClock({ skewMs }: LabOptions): string {
+  return skewMs === 0 ? 'right' : `${skewMs} ms fast`;
+}
+
+/** Compares the error of a clock with the time between the writes, which decides the order of their timestamps. */
+function compareWithGap(error: 'skew' | 'step', options: LabOptions): string {
+  const [{ skewMs }, gapMs] = [options, gapOf(options)];
+  const subject = `The ${error} of ${skewMs} ms`;
+  if (skewMs === gapMs) return `${subject} equals the time between the writes, so their timestamps are tied`;
+  return `${subject} is ${skewMs > gapMs ? 'more' : 'less'} than the ${gapMs} ms between the writes`;
+}
+
+/** Explains why commit-wait has lost the later write. */
+function explainSmallEpsilon({ skewMs, epsilonMs = skewMs }: LabOptions): Explanation {
+  const text = `Commit-wait loses the later write, because it assumes a clock error of at most ${epsilonMs} ms, and the error is ${skewMs} ms.`;
+  return [['commit-wait'], 'lost', text];
+}
+
+/** Wall and hybrid clocks give the same timestamps to concurrent writes, but break a tie in different ways. */
+function explainTimestamps(options: LabOptions): Explanation[] {
+  const comparison = compareWithGap('skew', options);
+  const gapMs = gapOf(options);
+  if (options.skewMs === gapMs) {
+    return (['wall', 'hybrid'] as const).flatMap((clock): Explanation[] => [
+      [[clock], 'lost', `${comparison}, and the ${clock} clock keeps Alice's write.`],
+      [[clock], 'dropped', `${comparison}, and the ${clock} clock keeps Bob's write.`],
+    ]);
+  }
+  return [
+    [
+      ['wall', 'hybrid'],
+      'lost',
+      `The highest timestamp belongs to the fastest clock, not to the latest write. ${comparison}, so last-writer-wins discards Bob's write.`,
+    ],
+    [
+      ['wall', 'hybrid'],
+      'dropped',
+      `${comparison}, so the later write has the highest timestamp. Last-writer-wins still discards Alice's write, which Bob had not read. With --skew-ms above ${gapMs}, it discards Bob's instead.`,
+    ],
+  ];
+}
+
+const LAMPORT_TIE = 'With Lamport clocks both writes have the count 1, so the names of the nodes decide';
+
 export const skewLoss = scripted({
   name: 'skew-loss',
-  title: 'A fast clock beats a later write',
-  question:
-    'Alice writes at a node whose clock is fast. A moment later Bob writes at a node whose clock is right, without having read her write. Both are told that they succeeded. Which write survives?',
-  lesson:
-    "The highest timestamp belongs to the fastest clock, not to the latest write. With Lamport clocks both writes have the count 1, so the names of the nodes decide. Every strategy that compares timestamps loses one of two concurrent writes without an error. Commit-wait at least keeps the later one. Version vectors show that neither client had read the other's write, so the store keeps both.",
+  title: 'Two concurrent writes and clock skew',
+  question: (options) =>
+    `Alice writes the value w1 at a node whose clock is ${describeClock(options)}. ${gapOf(options)} ms after her acknowledgement, Bob writes w2 at another node, whose clock is right. He has not read w1. Both are told that they succeeded. Which write survives?`,
+  explanations: (options) => [
+    ...explainTimestamps(options),
+    [
+      ALL_VECTORS,
+      'siblings',
+      "Version vectors compare what each client had read, and use no clock. Neither client had read the other's write, so the store keeps both as siblings.",
+    ],
+    [['lamport'], 'lost', `${LAMPORT_TIE}, here for Alice.`],
+    [['lamport'], 'dropped', `${LAMPORT_TIE}, here for Bob.`],
+    [
+      ['commit-wait'],
+      'dropped',
+      'Commit-wait keeps the later write, but loses the earlier one without an error.',
+    ],
+    explainSmallEpsilon(options),
+  ],
   skewMs: ({ skewMs }) => skewMs,
   steps: (options, fast, right) => [
     { type: 'write', atMs: 100, node: fast, client: 'alice', id: 'w1' },
@@ -97,13 +162,36 @@ export const skewLoss = scripted({
   }),
 });
 
+/** Why a write survives whose client had read the previous one. */
+const CAUSAL_ORDER: readonly Explanation[] = [
+  [
+    ['lamport', 'hybrid'],
+    'kept',
+    "A logical clock moves past every timestamp that it receives, so Bob's write is ordered after Alice's.",
+  ],
+  [ALL_VECTORS, 'kept', "Vectors record that Bob had read Alice's write, so his write replaces it."],
+];
+
 export const causalSkew = scripted({
   name: 'causal-skew',
-  title: 'A correction loses to the original',
-  question:
-    'Alice writes at a node whose clock is fast. Bob reads her write at another node and replaces it. Does his write survive?',
-  lesson:
-    'A wall clock does not record what a client has read, so a correction can lose to the write that it corrects. Lamport and hybrid clocks move past every timestamp that they receive, and vectors count the writes that a client has read. With all of them, an effect comes after its cause. With commit-wait it does, too, because no client sees a write before its timestamp has passed.',
+  title: 'A correction and clock skew',
+  question: (options) =>
+    `Alice writes the value w1 at a node whose clock is ${describeClock(options)}. Bob reads it at another node, and replaces it with w2. Does his write survive?`,
+  explanations: (options) => [
+    [
+      ['wall'],
+      'lost',
+      `${compareWithGap('skew', options)}. A wall clock does not record what a client has read, so the correction loses to the write that it corrects.`,
+    ],
+    [['wall'], 'kept', `${compareWithGap('skew', options)}, and the wall clock keeps the correction.`],
+    ...CAUSAL_ORDER,
+    [
+      ['commit-wait'],
+      'kept',
+      'With commit-wait, Bob can read w1 only after its wait, and his write gets the higher timestamp.',
+    ],
+    explainSmallEpsilon(options),
+  ],
   skewMs: ({ skewMs }) => skewMs,
   steps: (options, fast, right) => [
     { type: 'write', atMs: 100, node: fast, client: 'alice', id: 'w1' },
@@ -118,10 +206,19 @@ export const causalSkew = scripted({
 export const backwardStep = scripted({
   name: 'backward-step',
   title: 'A clock steps back',
-  question:
-    'An operator or a time server sets a clock back. Bob reads the latest write at that node and replaces it. Does his write survive?',
-  lesson:
-    'After a clock is set back, all clocks that were right are fast in comparison. A node can keep its own timestamps growing, but this protects only its own writes. Other nodes have written during the time that its clock now repeats.',
+  question: ({ skewMs }) =>
+    `Alice writes the value w1. Then an operator or a time server sets the clock of another node back by ${skewMs} ms. Bob reads w1 at that node, and replaces it with w2 and then w3. Does his last write survive?`,
+  explanations: (options) => [
+    [
+      ['wall'],
+      'lost',
+      `${compareWithGap('step', options)}, and the wall clock keeps w1. A node can keep its own timestamps growing, but another node has written during the time that its clock now repeats.`,
+    ],
+    [['wall'], 'kept', `${compareWithGap('step', options)}, and the wall clock keeps w3.`],
+    ...CAUSAL_ORDER,
+    [['commit-wait'], 'kept', 'With commit-wait, w3 has the highest timestamp.'],
+    explainSmallEpsilon(options),
+  ],
   steps(options, other, stepping) {
     const gapMs = gapOf(options);
     return [
@@ -142,10 +239,24 @@ export const backwardStep = scripted({
 export const tombstone = scripted({
   name: 'tombstone',
   title: 'A delete from the future',
-  question:
-    'Alice deletes a key, and the delete has a timestamp one hour ahead. Bob has not seen the delete. He keeps writing the key, and is told each time that he succeeded. When can he read his writes again?',
-  lesson:
-    "With last-writer-wins, the delete beats every write for an hour, and no client is told. With vectors it is one more version: it replaces what its author had read, and is concurrent with Bob's writes. A Lamport clock does not measure time, so it cannot be an hour ahead. A hybrid clock with a limit on drift refuses the timestamp, and commit-wait accepts no timestamps from clients.",
+  question: () =>
+    'Alice writes the value w1, and Bob reads it. Then Alice deletes the key, and her delete, d1, has a timestamp one hour ahead. Bob has not seen the delete. He writes w2 and then w3, and is told each time that he succeeded. Can he read his writes?',
+  explanations: () => [
+    [['wall'], 'lost', 'With wall clocks, the delete beats every write for an hour, and no client is told.'],
+    [
+      VERSION_VECTORS,
+      'concurrent',
+      "With a vector for each version, the delete is one more version: it replaces what Alice had read, and is concurrent with Bob's writes.",
+    ],
+    [
+      ['server-vectors'],
+      'confused',
+      'With one vector for the key, w3 cannot replace w2 and leave the delete, so both stay.',
+    ],
+    [['lamport'], 'kept', 'A Lamport clock does not measure time, so it cannot be an hour ahead.'],
+    [['hybrid'], 'refused', 'A hybrid clock with a limit on drift refuses the timestamp.'],
+    [['commit-wait'], 'refused', 'Commit-wait accepts no timestamps from clients.'],
+  ],
   steps: ({ nodes }, first, second) => [
     { type: 'write', atMs: 100, node: first, client: 'alice', id: 'w1' },
     { type: 'send', ...after('w1', 10), from: first, to: second },
@@ -173,17 +284,28 @@ export const tombstone = scripted({
     'server-vectors': ['confused'],
     others: ['concurrent'],
   }),
-  // No realistic limit for clock drift allows an hour.
-  settings: ({ skewMs }) => ({ maxDriftMs: Math.max(60_000, 2 * skewMs) }),
+  // All clocks are right here, and no realistic limit for clock drift allows an hour.
+  settings: () => ({ maxDriftMs: 60_000 }),
 });
 
 export const amnesia = scripted({
   name: 'amnesia',
   title: 'A node loses its counter',
-  question:
-    'A node takes a write, sends it to the others, and loses its memory. It restarts, takes another write, and counts it as its first. What do the other nodes do with it?',
-  lesson:
-    'If a counter starts again, two writes get the same event. Then replicas hold different values under equal vectors, and no comparison can detect it. A node must therefore take a new name whenever it has lost its memory. Timestamps recover by themselves, but lose one of the two writes.',
+  question: () =>
+    'A node takes the write w1 from Alice, sends it to another node, and loses its memory. It restarts, takes her write w2, and counts it as its first. What do the other nodes do with it?',
+  explanations: () => [
+    [
+      ['lamport', 'client-vectors', 'pruned', 'server-vectors', 'dotted, node keeps its name'],
+      'diverged',
+      'If a counter starts again, two writes get the same stamp. Then replicas hold different values, and no comparison can detect it.',
+    ],
+    [['dotted'], 'siblings', 'A node that takes a new name after it has lost its memory keeps both writes.'],
+    [
+      ['wall', 'hybrid', 'commit-wait'],
+      'dropped',
+      'Timestamps from a clock recover by themselves, but lose one of the two writes.',
+    ],
+  ],
   steps: (_options, forgetful, other) => [
     { type: 'write', atMs: 100, node: forgetful, client: 'alice', id: 'w1' },
     { type: 'send', ...after('w1', 10), from: forgetful, to: other },

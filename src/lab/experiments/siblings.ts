@@ -3,10 +3,13 @@ import { after, exchange, type Script, type ScriptStep } from '../script.ts';
 import { type Story, tell } from '../story.ts';
 import {
   type Experiment,
+  type Explanation,
   type LabOptions,
   namesOf,
   type StrategyVerdict,
+  selectExplanations,
   settingsFor,
+  VERSION_VECTORS,
   verdictOf,
 } from './experiment.ts';
 
@@ -50,13 +53,29 @@ function verdictOfStory(story: Story): StrategyVerdict {
   return { ...verdict, evidence, outcome: 'explodes', summary };
 }
 
+const QUESTION = `Alice and Bob take turns writing the same key through one node: Alice the values a1 to a${ROUNDS}, and Bob b1 to b${ROUNDS}. Each has read only their own writes. How many versions are there at the end?`;
+
+const EXPLANATIONS: readonly Explanation[] = [
+  [
+    VERSION_VECTORS,
+    'siblings',
+    'With a vector for each version, a write removes exactly the versions that its author had read, so two writers leave two versions.',
+  ],
+  [
+    ['server-vectors'],
+    'explodes',
+    'One vector for the whole key cannot say which versions a writer had read, so the store keeps them all, and every write adds one.',
+  ],
+  [
+    ['wall', 'lamport', 'hybrid', 'commit-wait'],
+    'dropped',
+    'With timestamps there is one version, and each writer overwrites the other.',
+  ],
+];
+
 export const siblings: Experiment = {
   name: 'siblings',
-  title: 'Siblings explode',
-  question:
-    'Alice and Bob take turns writing the same key through one node. Each has read only their own writes. How many versions are there after fifty rounds?',
-  lesson:
-    'There are two writers, so there should be two versions at any time. One vector for the whole key cannot say which versions a writer had read, so the store keeps them all, and every write adds one. A dot identifies each version, so a write removes exactly the versions that its author had read. With timestamps there is one version, and each writer overwrites the other.',
+  title: 'Two writers take turns',
   run(options) {
     const tellAll = (rounds: number) =>
       options.strategies.map((strategy) =>
@@ -74,6 +93,8 @@ export const siblings: Experiment = {
           .map(({ versions }, i) => ({ series: strategy, x: i + 1, y: versions.length })),
       ),
     };
-    return { stories: tellAll(ROUNDS_DRAWN), verdicts: told.map(verdictOfStory), curves: [curve] };
+    const verdicts = told.map(verdictOfStory);
+    const conclusions = selectExplanations(verdicts, EXPLANATIONS);
+    return { question: QUESTION, conclusions, stories: tellAll(ROUNDS_DRAWN), verdicts, curves: [curve] };
   },
 };

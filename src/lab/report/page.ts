@@ -2,9 +2,11 @@ import { dataElement, htmlDocument } from '../../util/html/document.ts';
 import { escaped, table } from '../../util/html/markup.ts';
 import { OUTCOMES, type StrategyVerdict } from '../experiments/experiment.ts';
 import { EXPERIMENTS } from '../experiments/index.ts';
+import { skewLoss } from '../experiments/schedules.ts';
 import { dataOf, type ExperimentResult, holds, type LabResults } from '../lab.ts';
 import type { Story } from '../story.ts';
 import { titleOf } from '../strategies/index.ts';
+import { VECTOR_NOTATION } from '../strategies/strategy.ts';
 import { inPage } from './drawing.ts';
 import { plot } from './plot.ts';
 import { drawStory } from './story-diagram.ts';
@@ -15,8 +17,11 @@ export function page(results: LabResults): string {
   const { nodes, skewMs, seed } = results.options;
   const body = `<header>
 <h1>The clocks lab</h1>
-${lostWrite(results)}
-<p class="facts">Every strategy below runs the same schedules, in virtual time. ${nodes} nodes · the fast clock is ${skewMs} ms ahead · seed ${seed}</p>
+${demonstration(results)}
+<p class="note">In the diagrams, time runs down and each node has a lane; nodes that only exchange messages are left out. A write
+has the reading of its node's clock, and its stamp: a timestamp or a vector. An arrow carries the state of a replica.
+A lost write and its acknowledgement are <b class="bad">red</b>. ${VECTOR_NOTATION}</p>
+<p class="facts">Every strategy below runs the same schedules, in virtual time. ${nodes} nodes · clock skew ${skewMs} ms · seed ${seed}</p>
 </header>
 ${verdicts(results)}
 ${results.found.map(section).join('\n')}
@@ -41,23 +46,28 @@ function replayCommand({ options, found }: LabResults): string {
   ].join(' ');
 }
 
-/** The main result in one example: the same two writes with wall clocks, and with a strategy that keeps both. */
-function lostWrite({ found, options }: LabResults): string {
-  const { stories = [] } = found.find(({ experiment }) => experiment.name === 'skew-loss')?.finding ?? {};
-  const [lost, kept] = ['wall', 'dotted'].map((name) => stories.find(({ strategy }) => strategy === name));
-  const [first, second] = lost?.events.filter(({ action }) => action.type === 'write') ?? [];
-  if (lost?.anomalies.lost[0]?.id !== 'w2' || first === undefined || second === undefined) {
+/**
+ * The main result in one example: the two writes of `skew-loss`, under the first strategy that loses one of them, and
+ * under the first that keeps both.
+ */
+function demonstration({ found }: LabResults): string {
+  const finding = found.find(({ experiment }) => experiment === skewLoss)?.finding;
+  if (finding === undefined)
     return '<p class="lead">Which write survives when clocks are wrong, and what it costs to keep every write.</p>';
-  }
-  const picture = (story: Story, kind: string, caption: string) =>
-    `<figure class="${kind}"><figcaption>${caption}</figcaption>${inPage(drawStory(story))}</figure>`;
-  return `<p class="lead">Alice writes at ${first.node}, whose clock is ${options.skewMs} ms fast. ${second.atMs - first.atMs} ms later Bob writes
-at ${second.node}, whose clock is right. Both are told that their write succeeded. But the store keeps the write with the highest
-timestamp, and ${first.clockMs} is more than ${second.clockMs}: <b class="bad">Bob's write is lost</b>, on every node.</p>
-<details><summary>Both runs, step by step</summary><div class="cards">
-${picture(lost, 'bad', "With timestamps, Bob's write is lost")}
-${kept === undefined ? '' : picture(kept, 'good', 'With version vectors, both writes are kept')}
-</div></details>`;
+  const lost = finding.stories.find(({ anomalies }) => anomalies.lost.length > 0);
+  const kept = finding.stories.find(({ anomalies }) => anomalies.lost.length === 0);
+  const lostId = lost?.anomalies.lost[0]?.id;
+  const keeps = lostId === undefined ? 'both writes are kept as siblings' : `${lostId} is kept as a sibling`;
+  const picture = (story: Story | undefined, kind: string, result: string) =>
+    story === undefined
+      ? ''
+      : `<figure class="${kind}"><figcaption>${escaped(titleOf(story.strategy))} <b class="${kind}">${result}</b></figcaption>${inPage(drawStory(story))}</figure>`;
+  return `<p class="lead">${escaped(finding.question)}</p>
+<div class="demonstration">
+${picture(lost, 'bad', `${lostId} is lost`)}
+${picture(kept, 'good', keeps)}
+</div>
+<p class="lesson">${escaped(finding.conclusions.join(' '))}</p>`;
 }
 
 function verdicts({ found, options }: LabResults): string {
@@ -67,10 +77,11 @@ function verdicts({ found, options }: LabResults): string {
   const rows = options.strategies.map(({ name, title, idea }) => {
     const cells = found.map(({ experiment, finding }) => {
       const verdict = finding.verdicts.find(({ strategy }) => strategy === name);
-      if (verdict === undefined) return '–';
+      // On a narrow page, the table has no head, and each cell names its experiment.
+      const head = `<small>${experiment.name}</small>`;
+      if (verdict === undefined) return `${head}–`;
       const { kind, word } = OUTCOMES[verdict.outcome];
-      const link = `<a class="${kind}" href="#${anchor(experiment.name, name)}">${word}</a>`;
-      return `${link}<small>${escaped(verdict.summary)}</small>`;
+      return `${head}<a class="${kind}" href="#${anchor(experiment.name, name)}" title="${escaped(verdict.summary)}">${word}</a>`;
     });
     return { cells: [`${escaped(title)}<small>${escaped(idea)}</small>`, ...cells] };
   });
@@ -81,9 +92,6 @@ function verdicts({ found, options }: LabResults): string {
 <h2>Verdicts</h2>
 ${table('verdicts', ['strategy', ...heads], rows)}
 <p class="note">Each verdict links to its evidence. ${meanings.join(' ')}</p>
-<p class="note">In the diagrams, time runs down and each node has a lane; nodes that only exchange messages are left out. A write
-has the reading of its node's clock, and its stamp: a timestamp or a vector. An arrow carries the state of a replica.
-A lost write and its acknowledgement are <b class="bad">red</b>.</p>
 </section>`;
 }
 
@@ -97,7 +105,7 @@ function anchor(experiment: string, strategy: string): string {
  * strategy.
  */
 function section({ experiment, finding }: ExperimentResult): string {
-  const { name, title, question, lesson } = experiment;
+  const { name, title } = experiment;
   const strategies = [...finding.stories, ...finding.verdicts].map(({ strategy }) => strategy);
   const cards = [...new Set(strategies)].map((strategy) => {
     const verdict = finding.verdicts.find((one) => one.strategy === strategy);
@@ -114,8 +122,8 @@ ${story === undefined ? '' : inPage(drawStory(story))}<ul class="note">${lines.j
   );
   return `<section id="${name}">
 <h2>${escaped(title)} <code>actorum lab ${name}</code></h2>
-<p class="question">${escaped(question)}</p>
-<p class="lesson">${escaped(lesson)}</p>
+<p class="question">${escaped(finding.question)}</p>
+<p class="lesson">${escaped(finding.conclusions.join(' '))}</p>
 <details><summary>Measurements and runs</summary>
 <div class="cards">${[...plots, ...cards].join('\n')}</div></details>
 </section>`;

@@ -29,11 +29,22 @@ h2 code { font-size: 0.55em; font-weight: 400; color: var(--soft); margin-left: 
 .lead, .question, .lesson, .note { max-width: 60rem; }
 .question { font-style: italic; }
 .lesson { border-left: 4px solid var(--accent); padding-left: 0.9rem; }
-table { border-collapse: collapse; min-width: 62rem; width: 100%; }
+table { border-collapse: collapse; width: 100%; }
 small { display: block; font-weight: 400; color: var(--soft); font-size: 0.78rem; line-height: 1.35; }
-tbody th { min-width: 13rem; }
-td a { font-weight: 600; white-space: nowrap; }
+tbody th { width: 26%; }
+td a { font-weight: 600; }
+td small { display: none; }
+@media (max-width: 70rem) {
+  thead { display: none; }
+  tbody tr { display: grid; grid-template-columns: repeat(auto-fill, minmax(6.5rem, 1fr)); padding: 0.5rem 0;
+    border-bottom: 1px solid var(--line); }
+  tbody th { grid-column: 1 / -1; width: auto; }
+  tbody th, td { border: 0; padding: 0.25rem 0.5rem 0.25rem 0; }
+  td small { display: block; }
+}
+.demonstration { display: grid; grid-template-columns: repeat(auto-fit, minmax(min(100%, 27rem), 1fr)); gap: 1.2rem; }
 .cards { display: grid; grid-template-columns: repeat(auto-fill, minmax(min(100%, 36rem), 1fr)); gap: 1.2rem; }
+.demonstration figcaption { flex-direction: column; }
 figure:target { outline: 3px solid var(--accent); outline-offset: 3px; }
 figure svg { width: 100%; height: auto; display: block; }
 figure svg:has(.lamport) { max-width: 36rem; }

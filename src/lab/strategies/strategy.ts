@@ -108,6 +108,10 @@ export type Metadata = {
   readonly bytes: number;
 };
 
+/** Explains the output of `printVector`. */
+export const VECTOR_NOTATION =
+  'A vector counts writes by client or by node: {alice:2} covers two writes of Alice, and {n1@1:2} two writes at the node n1, in its first incarnation.';
+
 /** A vector for people: `{a:1, b:2}`. */
 export function printVector(
   vector: readonly (readonly [name: string, count: number, ...unknown[]])[],
