@@ -14,6 +14,9 @@ export type LoggedMessage = {
   readonly lost: string | null;
 };
 
+/** A delivery of a message after its first one. */
+export type LoggedDuplicate = { readonly id: number; readonly timeMs: number };
+
 const MAX_LETTERS = 240;
 /** The places of a message's fields in its row of numbers. */
 const [SRC, DEST, TYPE, SENT, ENDED, LOST, ROW] = [0, 1, 2, 3, 4, 5, 6];
@@ -26,6 +29,8 @@ export class MessageLog {
   readonly #mostTexts: number;
   #rows = new Float64Array(1024 * ROW);
   readonly #texts: string[] = [];
+  /** The id and the time of each duplicate, alternating. */
+  readonly #duplicates: number[] = [];
   readonly #words: string[] = [''];
   readonly #places = new Map<string, number>();
 
@@ -62,12 +67,22 @@ export class MessageLog {
     return id;
   }
 
-  /** Records that a copy of a message has arrived, or why it is lost. The first arrival counts. */
+  /** Records that a copy of a message has arrived, or why it is lost. Each arrival after the first is a duplicate. */
   ended(id: number, timeMs: number, lost: string | null = null): void {
     const row = id * ROW;
-    if (id >= this.#most || (!Number.isNaN(this.#rows[row + ENDED]) && this.#rows[row + LOST] === 0)) return;
+    if (id >= this.#most) return;
+    if (!Number.isNaN(this.#rows[row + ENDED]) && this.#rows[row + LOST] === 0) {
+      if (lost === null) this.#duplicates.push(id, timeMs);
+      return;
+    }
     this.#rows[row + ENDED] = timeMs;
     this.#rows[row + LOST] = lost === null ? 0 : this.#place(lost);
+  }
+
+  /** The duplicates, in the order of their arrival. */
+  *duplicates(): Iterable<LoggedDuplicate> {
+    const numbers = this.#duplicates;
+    for (let at = 0; at < numbers.length; at += 2) yield { id: numbers[at]!, timeMs: numbers[at + 1]! };
   }
 
   /** @param id below `size` */

@@ -16,6 +16,8 @@ export type Excerpt = {
 /** The approximate number of messages in a diagram. */
 const MAX_MESSAGES = 40;
 const MAX_OPERATIONS = 8;
+/** The most earlier messages that are added because their duplicates arrive during the diagram. */
+const MAX_EARLIER = 10;
 /** Of the messages that repeat the fields of a request, so many first and last ones are shown. */
 const CARRIERS = 3;
 /** A node may still pass an operation on for this long after its reply. */
@@ -39,7 +41,8 @@ export function excerptOf({ verdict, load }: RunSource, log: MessageLog): Excerp
     .find((timeMs) => timeMs !== undefined);
   if (failedMs !== undefined) {
     const end = log.firstFrom(failedMs + ROUNDING_MS);
-    return { around: 'failure', messages: isLogged(failedMs) ? range(end - MAX_MESSAGES, end) : [], roles };
+    const last = isLogged(failedMs) ? range(end - MAX_MESSAGES, end) : [];
+    return { around: 'failure', messages: withEarlierDuplicated(last, failedMs, log), roles };
   }
   const first = Math.max(0, Math.min(log.firstFrom(load?.fromMs ?? 0), log.size - MAX_MESSAGES));
   return { around: 'load', messages: range(first, first + MAX_MESSAGES), roles };
@@ -76,7 +79,20 @@ function aroundContradiction({ operations, culprits }: Contradiction, log: Messa
         ids.add(id);
     }
   }
-  return { around: 'contradiction', messages: [...ids].sort((a, b) => a - b).map((id) => log.at(id)), roles };
+  const messages = [...ids].sort((a, b) => a - b).map((id) => log.at(id));
+  const endMs = messages.at(-1)?.sentMs ?? 0;
+  return { around: 'contradiction', messages: withEarlierDuplicated(messages, endMs, log), roles };
+}
+
+/** Adds the earlier messages whose duplicates arrive between the first of these messages and `endMs`. */
+function withEarlierDuplicated(messages: readonly LoggedMessage[], endMs: number, log: MessageLog) {
+  const [first] = messages;
+  if (first === undefined) return messages;
+  const ids = new Set<number>();
+  for (const { id, timeMs } of log.duplicates())
+    if (id < first.id && timeMs >= first.sentMs && timeMs <= endMs + ROUNDING_MS) ids.add(id);
+  const earlier = [...ids].slice(-MAX_EARLIER).sort((a, b) => a - b);
+  return [...earlier.map((id) => log.at(id)), ...messages];
 }
 
 /** The messages of an operation; undefined if the log ends before it. Its request is sent right after its invocation. */

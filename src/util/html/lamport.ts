@@ -4,7 +4,7 @@ import type { Drawing } from './plot.ts';
 
 /**
  * A Lamport diagram (Lamport 1978, figure 1), for the report, the live view and the lab. Each process has a lane, and
- * each message an arrow. Time runs down, with a row of text for each event: in order, not to scale.
+ * each delivery an arrow. Time runs down, with a row of text for each event: in order, not to scale.
  *
  * A page gives each row its `color`, by the attributes of its entry. Texts need `fill: currentColor`.
  */
@@ -33,6 +33,8 @@ export type LamportMessage = Entry & {
   readonly isLost: boolean;
   /** The text of its arrival, which gets a row if something else happens before it. */
   readonly arrivalWords: string;
+  /** The deliveries after the first one. Each gets a row and an arrow. */
+  readonly duplicates?: readonly Omit<Entry, 'words'>[];
   /** Shown when the mouse points at the message. */
   readonly title?: string;
 };
@@ -43,11 +45,11 @@ export type DiagramNote = Entry & {
   readonly mark?: { readonly lane: string } | 'across';
 };
 
-type Row = {
-  readonly timeMs: number;
-  readonly entry: LamportMessage | DiagramNote;
-  readonly isArrival: boolean;
-};
+type Row = Entry &
+  (
+    | { readonly kind: 'note'; readonly entry: DiagramNote }
+    | { readonly kind: 'sent' | 'arrival' | 'duplicate'; readonly entry: LamportMessage }
+  );
 type Point = { readonly x: number; readonly y: number };
 
 /** Sizes in pixels. */
@@ -69,16 +71,17 @@ export function drawLamport({ lanes, entries, formatTime, viewHeight }: Diagram)
   const maxRows = Math.max(1, Math.floor(((viewHeight ?? Infinity) - y(0)) / ROW_HEIGHT));
   const maxLetters = viewHeight === undefined ? MAX_LETTERS : Infinity;
   const rows = listRows(entries).slice(-maxRows);
-  const labels = rows.map(({ entry, isArrival }) =>
-    shortened(isArrival && 'from' in entry ? entry.arrivalWords : entry.words, maxLetters),
-  );
+  const labels = rows.map(({ words }) => shortened(words, maxLetters));
 
-  function drawMark({ entry, isArrival }: Row, index: number): string {
-    if (isArrival) return '';
-    if ('from' in entry) {
-      const arrivalIndex = rows.findLastIndex((row) => row.entry === entry);
-      const start = { x: x(entry.from), y: y(index) - 4 };
-      return drawArrow(entry, start, { x: x(entry.to), y: y(arrivalIndex) + 4 });
+  function drawMark({ kind, entry }: Row, index: number): string {
+    if (kind === 'arrival') return '';
+    if (kind !== 'note') {
+      const find = (wanted: Row['kind']) =>
+        rows.findIndex((row) => row.entry === entry && row.kind === wanted);
+      // If the message was sent before the first row, the arrow of its duplicate starts at the top of the lane.
+      const start = { x: x(entry.from), y: Math.max(HEAD_HEIGHT, y(find('sent')) - 4) };
+      const endIndex = Math.max(index, find('arrival'));
+      return drawArrow(entry, start, { x: x(entry.to), y: y(endIndex) + 4 });
     }
     const { mark } = entry;
     if (mark === undefined) return '';
@@ -88,11 +91,12 @@ export function drawLamport({ lanes, entries, formatTime, viewHeight }: Diagram)
   }
 
   const drawnRows = rows.map((row, index) => {
-    const { entry, isArrival, timeMs } = row;
-    const hasTime = 'from' in entry || entry.mark !== undefined;
+    const { kind, entry, timeMs, attributes } = row;
+    const hasTime = kind !== 'note' || entry.mark !== undefined;
+    const isLater = kind === 'arrival' || kind === 'duplicate';
     const time = hasTime ? text(TIMES_WIDTH - 8, y(index) + 4, formatTime(timeMs), 'tick', 'end') : '';
-    const label = text(right + 6, y(index) + 4, labels[index]!, isArrival ? 'said later' : 'said');
-    return element('g', entry.attributes, drawMark(row, index) + time + label);
+    const label = text(right + 6, y(index) + 4, labels[index]!, isLater ? 'said later' : 'said');
+    return element('g', attributes, drawMark(row, index) + time + label);
   });
   const height = y(rows.length);
   const drawnLanes = lanes.map(
@@ -108,17 +112,26 @@ export function drawLamport({ lanes, entries, formatTime, viewHeight }: Diagram)
   };
 }
 
-/** A row for each entry, and one for the arrival of a message if something else happens before that. */
+/** A row for each entry and each duplicate, and one for the arrival of a message if something else happens before that. */
 function listRows(entries: Diagram['entries']): Row[] {
   // The sort is stable. So at equal times a message arrives before those that were sent after it.
-  const rows = entries
-    .flatMap((entry): Row[] => {
-      const first = { timeMs: entry.timeMs, entry, isArrival: false };
-      if (!('from' in entry) || entry.arrivedMs === null) return [first];
-      return [first, { timeMs: entry.arrivedMs, entry, isArrival: true }];
-    })
-    .sort((a, b) => a.timeMs - b.timeMs);
-  return rows.filter((row, index) => !row.isArrival || rows[index - 1]?.entry !== row.entry);
+  const rows = entries.flatMap(rowsOf).sort((a, b) => a.timeMs - b.timeMs);
+  return rows.filter((row, index) => row.kind !== 'arrival' || rows[index - 1]?.entry !== row.entry);
+}
+
+function rowsOf(entry: LamportMessage | DiagramNote): Row[] {
+  const { timeMs, words, attributes } = entry;
+  if (!('from' in entry)) return [{ kind: 'note', entry, timeMs, words, attributes }];
+  const { arrivedMs, arrivalWords, duplicates = [] } = entry;
+  const sent: Row = { kind: 'sent', entry, timeMs, words, attributes };
+  if (arrivedMs === null) return [sent];
+  return [
+    sent,
+    { kind: 'arrival', entry, timeMs: arrivedMs, words: arrivalWords, attributes },
+    ...duplicates.map(
+      (copy): Row => ({ ...copy, kind: 'duplicate', entry, words: `${arrivalWords} (duplicate)` }),
+    ),
+  ];
 }
 
 /** The arrow of a lost message ends at a cross before its receiver, and one to the sender itself is a loop. */

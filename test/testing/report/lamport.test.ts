@@ -70,14 +70,41 @@ it('draws an arrival before the message that it causes at the same time', () => 
   log.ended(second, 2, 'loss');
   log.ended(first, 5);
   log.sent('n2', 'n1', 'c', '', 5);
-  // The second copy of a duplicated message.
-  log.ended(first, 9);
   expect(rowsOf(sourceWith([], { messageLog: log }))).toEqual([
     'n1 → n2 a',
     'n1 → n3 b (lost: loss)',
     'n2 receives a from n1',
     'n2 → n1 c (still in flight)',
   ]);
+});
+
+it('has a row and an arrow for each delivery of a duplicated message, and none for a lost copy', () => {
+  const log = new MessageLog();
+  const id = log.sent('n1', 'n2', 'a', '', 0);
+  log.ended(id, 1, 'partition');
+  log.ended(id, 2);
+  log.ended(log.sent('n2', 'n1', 'b', '', 3), 4);
+  log.ended(id, 5);
+  log.ended(id, 6, 'partition');
+  log.ended(id, 7);
+  const run = sourceWith([], { messageLog: log });
+  const duplicate = 'n2 receives a from n1 (duplicate)';
+  expect(rowsOf(run)).toEqual(['n1 → n2 a', 'n2 → n1 b', duplicate, duplicate]);
+  const arrows = [...lamportFigure(run, []).matchAll(/ d="M([\d. ]+)L([\d. ]+)"/g)];
+  const [first, , ...copies] = arrows.map(([, start]) => start);
+  expect(copies).toEqual([first, first]);
+  expect(new Set(arrows.map(([, , end]) => end)).size).toBe(4);
+});
+
+it('shows an old message whose duplicate arrives just before a failure', () => {
+  const log = new MessageLog();
+  const vote = log.sent('n1', 'n2', 'vote', '', 0);
+  log.ended(vote, 1);
+  for (let timeMs = 2; timeMs < 200; timeMs += 1) log.ended(log.sent('n2', 'n1', 'ping', '', timeMs), timeMs);
+  log.ended(vote, 200);
+  const verdict = verdictWith({ valid: false, anomalies: [{ type: 'crash', text: '', timeMs: 200 }] });
+  const rows = rowsOf(sourceWith([], { messageLog: log, verdict }));
+  expect([rows[0], rows.at(-1)]).toEqual(['n1 → n2 vote', 'n2 receives vote from n1 (duplicate)']);
 });
 
 it('shows the messages of a simulation, and logging them does not change the run', () => {

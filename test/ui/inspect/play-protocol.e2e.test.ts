@@ -60,7 +60,9 @@ describe.skipIf(executable === null)('choosing the steps of two-phase commit', {
     await take('Deliver a message', 'n2 prepare from n1');
     await take('Drop a message', 'n3 never gets prepare from n1');
     await take('Deliver a message', 'n1 yes from n2');
+    expect(await page.locator('.lamport .said', { hasText: 'duplicate' }).count()).toBe(0);
     await take('Deliver a duplicate', 'n1 yes from n2');
+    await see('.lamport .said', 'n1 receives yes from n2 (duplicate)');
     await see('.drawing .active', 'committed');
     await see('[data-status="holds"]', ATOMIC);
     await take('Fire a timer', 'n3 after 5 s');

@@ -4,7 +4,7 @@ import { counted, formatNumber, formatSeconds } from '../../../util/format.ts';
 import { type DiagramNote, drawLamport, type LamportMessage } from '../../../util/html/lamport.ts';
 import { legend } from '../../../util/html/markup.ts';
 import { svg } from '../../../util/html/plot.ts';
-import type { LoggedMessage } from '../../../util/message-log.ts';
+import type { LoggedMessage, MessageLog } from '../../../util/message-log.ts';
 import type { ShownFault } from '../data.ts';
 import { type Excerpt, excerptOf, isClient } from '../message-selection.ts';
 import type { RunSource } from '../source.ts';
@@ -46,18 +46,26 @@ export function lamportFigure(source: RunSource, faults: readonly ShownFault[]):
     entries.filter(([kind]) => kinds.has(kind)).map(([kind, words]) => [{ class: kind }, words]),
   );
   return `<figure class="messages"><figcaption>${TITLES[around]}${keys}</figcaption>
-<div class="scroll" tabindex="0" role="region" aria-label="Lamport diagram">${draw(excerpt, source.nodes, faults)}</div>
+<div class="scroll" tabindex="0" role="region" aria-label="Lamport diagram">${draw(excerpt, log, source.nodes, faults)}</div>
 <p class="note">A Lamport diagram of ${some} messages from ${formatSeconds(first.sentMs, 3)} to ${formatSeconds(last.sentMs, 3)}. Time runs down, not to scale. ${all}
 ${source.ran === 'test' ? '<code>--log-net-send</code> prints' : '<code>--trace</code> records'} all of them.</p></figure>`;
 }
 
-function draw(excerpt: Excerpt, nodes: readonly string[], faults: readonly ShownFault[]): string {
+function draw(
+  excerpt: Excerpt,
+  log: MessageLog,
+  nodes: readonly string[],
+  faults: readonly ShownFault[],
+): string {
   const { messages } = excerpt;
   const laneOf = (name: string) => (isClient(name) ? CLIENTS : name);
   const used = new Set(messages.flatMap(({ src, dest }) => [laneOf(src), laneOf(dest)]));
   const lanes = [...new Set([CLIENTS, ...nodes, ...used])].filter((name) => used.has(name));
+  const duplicatesMs = new Map(messages.map(({ id }): [number, number[]] => [id, []]));
+  for (const { id, timeMs } of log.duplicates()) duplicatesMs.get(id)?.push(timeMs);
   const arrows = messages.map((message): LamportMessage => {
     const { id, src, dest, type, sentMs, endedMs, lost } = message;
+    const attributes = { class: `message ${kindOf(message, excerpt)}` };
     return {
       timeMs: sentMs,
       from: laneOf(src),
@@ -67,7 +75,8 @@ function draw(excerpt: Excerpt, nodes: readonly string[], faults: readonly Shown
       words: describeMessage(message),
       arrivalWords: `${dest} receives ${type} from ${src}`,
       title: `message ${id}: ${message.text || type}`,
-      attributes: { class: `message ${kindOf(message, excerpt)}` },
+      attributes,
+      duplicates: duplicatesMs.get(id)!.map((timeMs) => ({ timeMs, attributes })),
     };
   });
   const entries = [...describeFaults(faults, arrows), ...arrows];
@@ -77,7 +86,11 @@ function draw(excerpt: Excerpt, nodes: readonly string[], faults: readonly Shown
 /** The starts and ends of the faults that last while these messages are sent. */
 function describeFaults(faults: readonly ShownFault[], arrows: readonly LamportMessage[]): DiagramNote[] {
   const times = arrows
-    .flatMap(({ timeMs, arrivedMs }) => [timeMs, arrivedMs ?? timeMs])
+    .flatMap(({ timeMs, arrivedMs, duplicates = [] }) => [
+      timeMs,
+      arrivedMs ?? timeMs,
+      ...duplicates.map((copy) => copy.timeMs),
+    ])
     .sort((a, b) => a - b);
   const notes = faults
     .filter(({ toMs }) => toMs >= (times[0] ?? 0))

@@ -3,15 +3,19 @@ import { type Arrow, beganMs, type Picture } from './picture.ts';
 /** Older messages are not searched for the diagram. */
 const SEARCHED_MS = 60_000;
 
-/** The latest messages up to a time, the oldest first. */
+/** The messages that were sent or delivered last before a time, in the order of sending. */
 export function latestArrows(
   picture: Picture,
   toMs: number,
   limit: number,
   withHeartbeats: boolean,
 ): Arrow[] {
-  const arrows = picture.arrowsIn(toMs - SEARCHED_MS, toMs);
-  return arrows.filter(({ isHeartbeat, isAck }) => withHeartbeats || !isHeartbeat || isAck).slice(-limit);
+  const arrows = picture
+    .arrowsIn(toMs - SEARCHED_MS, toMs)
+    .filter(({ isHeartbeat, isAck }) => withHeartbeats || !isHeartbeat || isAck);
+  const lastMs = (arrow: Arrow) => arrow.receivedMs.findLast((t) => t <= toMs) ?? beganMs(arrow);
+  const latest = new Set(arrows.toSorted((a, b) => lastMs(a) - lastMs(b)).slice(-limit));
+  return arrows.filter((arrow) => latest.has(arrow));
 }
 
 /** A message that is being delivered. */

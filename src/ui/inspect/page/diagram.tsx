@@ -43,7 +43,7 @@ export function Diagram({ recording, player, view }: Props) {
 function toMessage(arrow: Arrow, picture: Picture, nowMs: number): LamportMessage {
   const { from, to, type, text } = arrow;
   const timeMs = beganMs(arrow);
-  const arrivedMs = arrow.receivedMs.find((t) => t <= nowMs) ?? null;
+  const [arrivedMs = null, ...duplicatesMs] = arrow.receivedMs.filter((t) => t <= nowMs);
   const lost = arrivedMs === null && arrow.lost !== null && arrow.lost.t <= nowMs ? arrow.lost : null;
   // The short text of other messages would repeat their type.
   const about = text !== type && /^append|vote\.response/.test(type) ? `${type} ${text}`.trimEnd() : type;
@@ -58,6 +58,10 @@ function toMessage(arrow: Arrow, picture: Picture, nowMs: number): LamportMessag
     isLost: lost !== null,
     words,
     arrivalWords: `${to} receives ${type} from ${from}`,
+    duplicates: duplicatesMs.map((t) => ({
+      timeMs: t,
+      attributes: { class: arrow.family, 'data-ms': String(t) },
+    })),
     title: isTimed ? `${words}, took ${(arrivedMs - timeMs).toFixed(1)} ms` : words,
     attributes: { class: lost === null ? arrow.family : 'lost', 'data-ms': String(arrivedMs ?? timeMs) },
   };
