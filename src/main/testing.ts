@@ -79,6 +79,8 @@ export {
   type Violation,
 } from '../testing/model-check/index.ts';
 export {
+  type AbstractPath,
+  type AbstractStep,
   Coverage,
   type CoverageReport,
   coverageFaults,
@@ -91,6 +93,8 @@ export {
   type PartialModel,
   type Paths,
   pathsOf,
+  type RealPath,
+  type RealStep,
   type Reference,
   takePath,
   takeWalk,

@@ -27,11 +27,11 @@ const FILES = listExamples('examples');
 const PROTOCOLS = FILES.filter((file) => file.startsWith(join('examples', 'protocols')));
 const anything = () => () => {};
 
-/** Searches a model, and takes its paths with coverage. Its mutants must be valid machines. */
+/** Searches a model, and takes its real paths with coverage. Its mutants must be valid machines. */
 function expectPaths(model: PartialModel<AnyStateMachine>): void {
   const { paths } = pathsOf({ ...model, maxStates: 20 });
   const coverage = new Coverage(model.machine);
-  for (const path of paths) takePath(path, coverage, anything);
+  for (const path of paths) if (path.kind === 'real') takePath(path, coverage, anything);
   const { transitions, untaken } = coverage.report();
   expect(untaken.length).toBeLessThan(transitions);
   if (SOAK || transitions < 5) expect(mutantsOf(model.machine).length).toBeGreaterThan(0);

@@ -3,6 +3,7 @@ import type {
   AnyActorLogic,
   AnyMachineSnapshot,
   AnyStateMachine,
+  AnyStateNode,
   EventFromLogic,
   SnapshotFrom,
 } from 'xstate';
@@ -10,8 +11,9 @@ import { detectInvocationKind } from '../../runtime/introspection/invocation-kin
 import { eventText } from '../../runtime/introspection/labels.ts';
 import { truncated } from '../../util/format.ts';
 import { ROUTE } from './config.ts';
+import { describeFieldsOf, describeMissingResult, watchFields } from './missing.ts';
 import type { PartialModel } from './model.ts';
-import { stateName } from './names.ts';
+import { stateName, statesOf } from './names.ts';
 import { endedChildOf, pendingOf } from './pending.ts';
 
 type Event = { readonly type: string; readonly [field: string]: unknown };
@@ -19,17 +21,41 @@ type Event = { readonly type: string; readonly [field: string]: unknown };
 /** Stands for the events that only a wildcard takes: `other` for `*`, and `mouse.other` for `mouse.*`. */
 const OTHER = 'other';
 
+/** Which events are sent in a state: those that it handles, or any that the machine knows. */
+export type Occasion = 'handled' | 'any';
+
+/** For each event without an example, creates a version that notes when the machine reads its missing data. */
+const watchers = new WeakMap<object, () => Event>();
+
+export function watchedVersionOf(event: Event): Event {
+  return watchers.get(event)?.() ?? event;
+}
+
+function withWatcher(event: Event, watch: (event: Event) => Event): Event {
+  watchers.set(event, () => watch(event));
+  return event;
+}
+
+function createBareEvent(type: string): Event {
+  return withWatcher({ type }, (event) =>
+    watchFields(event, describeFieldsOf(`the event "${type}"`, 'events')),
+  );
+}
+
 /** The events that can happen in a state, those of the model first. */
 export function eventsIn<M extends AnyStateMachine>(
   model: PartialModel<M>,
   snapshot: SnapshotFrom<M>,
+  occasion: Occasion = 'handled',
 ): EventFromLogic<M>[] {
   const { machine, events = [] } = model;
   const { _nodes: nodes, status } = snapshot as AnyMachineSnapshot;
-  if (status !== 'active') return typeof events === 'function' ? [...events(snapshot)] : [];
-  const descriptors = [...new Set(nodes.flatMap((node) => node.ownEvents))];
+  const descriptors = status === 'active' ? [...new Set(nodes.flatMap((node) => node.ownEvents))] : [];
+  const sent =
+    occasion === 'any' && status !== 'error' ? [...descriptors, ...listDeclared(machine)] : descriptors;
   const own: readonly Event[] =
-    typeof events === 'function' ? [...events(snapshot)] : listSentEvents(machine, descriptors, events);
+    typeof events === 'function' ? [...events(snapshot)] : listSentEvents(machine, sent, events);
+  if (status !== 'active') return own as EventFromLogic<M>[];
   const known = new Set(own.map(({ type }) => type));
   const routes = (machine.root.transitions.get(ROUTE) ?? []).map(({ target }) => ({
     type: ROUTE,
@@ -37,10 +63,22 @@ export function eventsIn<M extends AnyStateMachine>(
   }));
   const { timers } = pendingOf(snapshot);
   const delays = timers.running.filter(({ id }) => timers.canFire(id)).map(({ id }) => ({ type: id }));
-  const ends = [...listResults(model, snapshot, descriptors), ...delays, ...routes].filter(
+  const ends = [...listResults(model, snapshot, descriptors, occasion), ...delays, ...routes].filter(
     ({ type }) => !known.has(type),
   );
   return [...own, ...ends] as EventFromLogic<M>[];
+}
+
+/** The descriptors of all transitions. `machine.events` lacks those that only declare an event as ignored. */
+function listDeclared({ root }: AnyStateMachine): string[] {
+  return statesOf(root)
+    .flatMap(({ transitions }) => [...transitions.keys()])
+    .filter((descriptor) => !descriptor.startsWith('xstate.'));
+}
+
+/** Whether an active state has a transition for an event. */
+export function isHandledIn({ _nodes: nodes, status }: AnyMachineSnapshot, type: string): boolean {
+  return status === 'active' && nodes.some(({ ownEvents }) => ownEvents.some((one) => matches(one, type)));
 }
 
 function matches(descriptor: string, type: string): boolean {
@@ -73,12 +111,16 @@ function listSentEvents(
   });
   return [...new Set(types)].filter(isSent).flatMap((type) => {
     const own = samples.filter((sample) => sample.type === type);
-    return own.length === 0 ? [{ type }] : own;
+    return own.length === 0 ? [createBareEvent(type)] : own;
   });
 }
 
 /** An invoked or spawned actor. `name` is that of its logic in `setup`, or else its id. */
-type Child = { readonly id: string; readonly name: string; readonly logic?: AnyActorLogic | undefined };
+export type Child = {
+  readonly id: string;
+  readonly name: string;
+  readonly logic?: AnyActorLogic | undefined;
+};
 
 /** Stands in `outputs` and `errors` for the spawned actors that have neither a name nor an id. */
 export const ANONYMOUS = '(anonymous)';
@@ -110,14 +152,47 @@ export function createFailure(actor: string): Error {
   return Object.defineProperty(new Error(`${SIMULATED_FAILURE} ${actor}`), 'stack', { value: '' });
 }
 
+/** An actor without an implementation counts as a promise if the machine waits for its result. */
+export function isPromise({ id, logic }: Child, snapshot: AnyMachineSnapshot): boolean {
+  return logic ? detectInvocationKind(logic) === 'promise' : isHandledIn(snapshot, `xstate.done.actor.${id}`);
+}
+
+/** Whether a logic ends with a result: a promise, or a machine with a final state at its top. */
+export function hasResult(logic: AnyActorLogic): boolean {
+  const states = Object.values<AnyStateNode>(Object(logic).root?.states ?? {});
+  return detectInvocationKind(logic) === 'promise' || states.some(({ type }) => type === 'final');
+}
+
+type Results = Pick<PartialModel<AnyStateMachine>, 'outputs' | 'errors'>;
+
+/** The events with which a child succeeds. */
+export function listSuccesses({ outputs }: Results, child: Child): Event[] {
+  const create = (output: unknown) => ({ type: `xstate.done.actor.${child.id}`, output, actorId: child.id });
+  const watch = (event: Event) => watchFields(event, () => describeMissingResult(child.name));
+  return findExamples(outputs, child)?.map(create) ?? [withWatcher(create(undefined), watch)];
+}
+
+/** The events with which a child fails. */
+export function listFailures({ errors }: Results, child: Child): Event[] {
+  const create = (error: unknown) => ({ type: `xstate.error.actor.${child.id}`, error, actorId: child.id });
+  // Contexts often keep the error, so it stays a true `Error`, and only its prototype watches.
+  const watch = () => {
+    const describe = describeFieldsOf(`the error of "${child.name}"`, 'errors');
+    const prototype = watchFields(Object.create(Error.prototype), describe);
+    return create(Object.setPrototypeOf(createFailure(child.name), prototype));
+  };
+  return findExamples(errors, child)?.map(create) ?? [withWatcher(create(createFailure(child.name)), watch)];
+}
+
 /**
- * The ends of the running children. A promise can always fail. Another actor
- * fails only if the machine handles that, or if `errors` has an example.
+ * The events of the running children. A promise can always fail. Another actor fails only if the machine handles that,
+ * or if `errors` has an example.
  */
 function listResults(
-  { outputs, errors }: Pick<PartialModel<AnyStateMachine>, 'outputs' | 'errors'>,
+  model: Results,
   snapshot: AnyMachineSnapshot,
   descriptors: readonly string[],
+  occasion: Occasion,
 ): Event[] {
   const children = listChildren(snapshot);
   const named = [...new Set(descriptors.flatMap((type) => endedChildOf(type) ?? []))]
@@ -126,19 +201,40 @@ function listResults(
   const isHandled = (type: string) => descriptors.some((one) => matches(one, type));
   const { ended } = pendingOf(snapshot);
   return [...children, ...named].flatMap((child) => {
-    const { id: actorId, name, logic } = child;
-    if (ended.includes(actorId)) return [];
-    const [done, failed] = [`xstate.done.actor.${actorId}`, `xstate.error.actor.${actorId}`];
-    // An actor without an implementation counts as a promise if the machine waits for its result.
-    const isPromise = () => (logic ? detectInvocationKind(logic) === 'promise' : isHandled(done));
-    const results = isHandled(done) ? (findExamples(outputs, child) ?? [undefined]) : [];
-    const reasons =
-      findExamples(errors, child) ?? (isHandled(failed) || isPromise() ? [createFailure(name)] : []);
+    const { id } = child;
+    if (ended.includes(id)) return [];
+    const succeeds =
+      isHandled(`xstate.done.actor.${id}`) || (occasion === 'any' && isPromise(child, snapshot));
+    const fails =
+      findExamples(model.errors, child) !== undefined ||
+      isHandled(`xstate.error.actor.${id}`) ||
+      isPromise(child, snapshot);
     return [
-      ...results.map((output) => ({ type: done, output, actorId })),
-      ...reasons.map((error) => ({ type: failed, error, actorId })),
+      ...(succeeds ? listSuccesses(model, child) : []),
+      ...(fails ? listFailures(model, child) : []),
+      ...descriptors.filter((type) => type === `xstate.snapshot.${id}`).map(createBareEvent),
     ];
   });
+}
+
+/** The children that a step has started, and those that it has stopped before their end. */
+export function compareChildren(
+  before: AnyMachineSnapshot | undefined,
+  event: Event | undefined,
+  after: AnyMachineSnapshot,
+): { readonly started: Child[]; readonly abandoned: Child[] } {
+  const [old = [], current = []] = [before, after].map((one) =>
+    one?.status === 'active' ? listChildren(one) : [],
+  );
+  const continues = ({ id }: Child) =>
+    [old, current].every((children) => children.some((child) => child.id === id)) &&
+    before?.children[id] === after.children[id] &&
+    !pendingOf(after).invoked.includes(id);
+  const ended = [...pendingOf(before).ended, endedChildOf(event?.type ?? '')];
+  return {
+    started: current.filter((child) => !continues(child)),
+    abandoned: old.filter((child) => !continues(child) && !ended.includes(child.id)),
+  };
 }
 
 /** An event in words, as a drawing has it: its type, `done` or `after 2 s`. Its data is added if others have that type. */

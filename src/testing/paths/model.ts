@@ -19,21 +19,24 @@ export type Model<M extends AnyStateMachine> = {
    * automatically. A walk ends in a state without events.
    */
   readonly events: (snapshot: SnapshotFrom<M>) => Iterable<EventFromLogic<M>>;
-  /** What an invoked actor may return, by its id or its name in `setup`. Without it, `undefined`. */
+  /** What an invoked actor may return, by its id or its name in `setup`. Without it, the result is missing data. */
   readonly outputs?: { readonly [actor: string]: readonly unknown[] };
   /**
    * The errors with which an invoked actor may fail, by its id or its name in `setup`. An empty list means that it never
    * fails. Default: one `Error` for each promise, and for each other actor with an `onError`.
    */
   readonly errors?: { readonly [actor: string]: readonly unknown[] };
-  /** Conditions by name, each of which must return true in every state of the search. */
+  /** Conditions by name, each of which must return true in every state. They need examples of all data that is read. */
   readonly invariants?: { readonly [name: string]: (snapshot: SnapshotFrom<M>) => boolean };
   /**
    * Bounds context fields that grow, such as `{ retries: 3 }`. The search distinguishes the first so many values that it
    * finds for a field, and treats all later ones as equal. With 0, it ignores the field.
    */
   readonly maxValues?: { readonly [Field in keyof ContextFrom<M>]?: number };
-  /** Whether to return a path for each event in each state, and not only a covering suite. Default: false. */
+  /**
+   * Whether to return a path for each event in each state, and not only a covering suite. Unless `events` is a function,
+   * that includes the events that a state ignores, late results, and waits for cancelled timers. Default: false.
+   */
   readonly all?: boolean;
   /**
    * The part of a state that decides how the chart continues, as one string. There must be finitely many of these
@@ -43,7 +46,7 @@ export type Model<M extends AnyStateMachine> = {
   readonly serialize: (snapshot: SnapshotFrom<M>) => string;
   /**
    * The number of states for each input after which the search is cut off. A state with many events or a large context
-   * counts more. Default: 20,000.
+   * counts more. Default: 20,000 with `invariants` or `all`, and otherwise 1,500.
    */
   readonly maxStates?: number;
 };

@@ -11,9 +11,10 @@ import {
   toTarget,
   transitionList,
 } from './config.ts';
+import type { Path } from './found-path.ts';
 import { driverOf, type Reference } from './model.ts';
 import { isIdle, type NamedTransition, stateName, statesOf, transitionsOf, typeName } from './names.ts';
-import { type Path, takePath } from './paths.ts';
+import { refuseAbstract, takePath } from './paths.ts';
 
 /** The kinds of mutants. */
 export const MUTANT_KINDS = ['removed', 'misdirected', 'without an action', 'without a guard'] as const;
@@ -145,6 +146,7 @@ function hidesNothing(
  *
  * @param machine a mutant, or the chart itself, for which there must be no error
  * @param paths from `pathsOf` and `takeWalk` of the original chart
+ * @throws TypeError for an abstract path
  * @returns null when there is no error: then these paths do not detect the mutant
  */
 export function objectionTo<M extends AnyStateMachine>(
@@ -154,6 +156,7 @@ export function objectionTo<M extends AnyStateMachine>(
 ): string | null {
   const driver = driverOf(machine);
   for (const path of paths) {
+    refuseAbstract(path);
     try {
       takePath(path, driver, reference);
     } catch (error) {

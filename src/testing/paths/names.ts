@@ -1,4 +1,4 @@
-import type { AnyStateNode } from 'xstate';
+import type { AnyStateMachine, AnyStateNode } from 'xstate';
 import { eventText } from '../../runtime/introspection/labels.ts';
 
 /** The type of transitions in the nodes of a chart. */
@@ -63,4 +63,40 @@ export function typeName(written: unknown): string | null {
 /** Whether a transition has neither target nor actions. It declares that the event is ignored here. */
 export function isIdle({ target, actions }: ChartTransition): boolean {
   return target === undefined && actions.length === 0;
+}
+
+/** Whether a machine may wait in this state for the next event. A guard can hold it back in any state. */
+export function canRest(node: AnyStateNode): boolean {
+  const { type, always = [], parent } = node;
+  const whenDone = type === 'final' ? (parent?.transitions.get(`xstate.done.state.${parent.id}`) ?? []) : [];
+  const leaves = ({ guard, target }: ChartTransition) => guard === undefined && target !== undefined;
+  return (
+    type !== 'history' && ![...always, ...whenDone].some(leaves) && (parent === undefined || canRest(parent))
+  );
+}
+
+/** Whether a state has only eventless transitions. Their guards may cover all cases, so it is enough to pass through it. */
+export function isChoice({ always = [], transitions, parent, type, states }: AnyStateNode): boolean {
+  const isLeftWhenDone =
+    type === 'final' && parent?.transitions.has(`xstate.done.state.${parent.id}`) === true;
+  return isLeftWhenDone || (always.length > 0 && transitions.size === 0 && Object.keys(states).length === 0);
+}
+
+/** The guards and delays that a machine names, but lacks. Applications often `provide` them later. */
+export function listUnimplemented({ root, implementations }: AnyStateMachine) {
+  const namesIn = (guard: unknown): (string | null)[] => [
+    typeName(guard),
+    ...(Object(guard).guards ?? []).flatMap(namesIn),
+  ];
+  const lacking = (names: readonly unknown[], existing: object) =>
+    names.filter((name): name is string => typeof name === 'string' && !(name in existing));
+  const guards = [
+    ...transitionsOf(root).map(({ transition }) => transition.guard),
+    ...Object.values(implementations.guards),
+  ];
+  const delays = statesOf(root).flatMap(({ after }) => after.map(({ delay }) => delay));
+  return {
+    guards: lacking(guards.flatMap(namesIn), implementations.guards),
+    delays: lacking(delays, implementations.delays),
+  };
 }

@@ -50,7 +50,7 @@ export function checkModel(model: AnyModel): void {
  * Only the search shows the ids of spawned actors and the fields of the context.
  * @throws TypeError if an option names an actor or a field that the machine lacks
  */
-export function checkNames({ model, actorNames, visits, failures }: Search): void {
+export function checkNames({ model, actorNames, visits, failures, missing }: Search): void {
   const { root, implementations, events } = model.machine;
   const actors = [
     ...Object.keys(implementations.actors),
@@ -62,7 +62,7 @@ export function checkNames({ model, actorNames, visits, failures }: Search): voi
     const { [ANONYMOUS]: _anonymous, ...named } = model[option] ?? {};
     refuseUnknown(`${option} names the unknown actor`, named, actors, 'the machine has');
   }
-  if (model.maxValues === undefined || failures.size > 0) return;
+  if (model.maxValues === undefined || failures.size > 0 || missing.size > 0) return;
   const fields = visits.flatMap(({ state }) => Object.keys(state.context ?? {}));
   refuseUnknown('maxValues names the unknown field', model.maxValues, fields, 'the context has');
 }

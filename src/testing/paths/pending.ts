@@ -1,6 +1,6 @@
 import type { AnyEventObject, AnyMachineSnapshot } from 'xstate';
 import type { SeededValues } from './seeds.ts';
-import { Timers } from './timers.ts';
+import { type Timer, Timers, toWholeMs } from './timers.ts';
 
 /** What an actor knows beyond its snapshot. */
 export type Pending = {
@@ -9,12 +9,16 @@ export type Pending = {
   /** The ids of the children that have ended, and that the machine has not stopped yet. */
   readonly ended: readonly string[];
   readonly seeded: SeededValues;
+  /** The timers that the last step has started, in that order. It may have cancelled some again. */
+  readonly startedTimers: readonly Timer[];
+  /** The ids of the invocations that the last step has started. */
+  readonly invoked: readonly string[];
 };
 
 /** An action as XState passes it to the executor. */
 export type ResolvedAction = { readonly type: string; readonly params: unknown };
 
-const NOTHING: Pending = { timers: Timers.NONE, ended: [], seeded: [] };
+const NOTHING: Pending = { timers: Timers.NONE, ended: [], seeded: [], startedTimers: [], invoked: [] };
 const bySnapshot = new WeakMap<object, Pending>();
 
 export function pendingOf(snapshot: unknown): Pending {
@@ -26,6 +30,11 @@ export function withPending(snapshot: AnyMachineSnapshot, pending: Pending): Any
   const copy = { ...snapshot };
   bySnapshot.set(copy, pending);
   return copy;
+}
+
+/** Whether an event is that of an `after`. */
+export function isDelay(type: string): boolean {
+  return type.startsWith('xstate.after.');
 }
 
 /** The id of the child whose end an event reports. */
@@ -43,21 +52,31 @@ export function trackPending(
 ): AnyMachineSnapshot {
   const pending = pendingOf(before);
   let timers = pending.timers.fire(event.type);
-  let ended = pending.ended.concat(endedChildOf(event.type) ?? []);
+  const wereEnded = pending.ended.concat(endedChildOf(event.type) ?? []);
+  const startedTimers: Timer[] = [];
+  const invoked: string[] = [];
   for (const { type, params } of actions) {
     if (type === 'xstate.cancel') timers = timers.cancel(Object(params).sendId);
-    if (type === 'xstate.spawnChild') ended = ended.filter((id) => id !== Object(params).id);
+    if (type === 'xstate.spawnChild') invoked.push(Object(params).id);
     if (type !== 'xstate.raise') continue;
     const { id, delay } = Object(params);
-    if (typeof delay === 'number' && String(id).startsWith('xstate.after.'))
-      timers = timers.cancel(id).start({ id, delayMs: delay });
+    if (typeof delay !== 'number' || !isDelay(String(id))) continue;
+    timers = timers.cancel(id).start({ id, delayMs: delay });
+    startedTimers.push({ id, delayMs: toWholeMs(delay) });
   }
   // An actor without an implementation is no child.
   const remains = (id: string) =>
     after.children[id] === undefined
       ? after._nodes.some(({ invoke }) => invoke.some((one) => one.id === id))
       : after.children[id] === before?.children[id];
-  ended = [...new Set(ended.filter(remains))].sort();
-  if (pending === NOTHING && timers.running.length + ended.length + seeded.length === 0) return after;
-  return withPending(after, { timers: timers === pending.timers ? timers : timers.wait(), ended, seeded });
+  const ended = [...new Set(wereEnded.filter((id) => !invoked.includes(id) && remains(id)))].sort();
+  if (pending === NOTHING && timers.running.length + ended.length + seeded.length + invoked.length === 0)
+    return after;
+  return withPending(after, {
+    timers: timers === pending.timers ? timers : timers.wait(),
+    ended,
+    seeded,
+    startedTimers,
+    invoked,
+  });
 }

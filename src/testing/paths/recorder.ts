@@ -17,13 +17,20 @@ export type Recorder<M extends AnyStateMachine> = PureStepper<M> & {
   readonly transitions: readonly NamedTransition[];
 };
 
-/** Steps a copy of a machine, and reports the transitions that it takes and the guards that it evaluates. */
-export function createRecorder<M extends AnyStateMachine>(original: M, listener: StepListener): Recorder<M> {
+/**
+ * Steps a copy of a machine, and reports the transitions that it takes and the guards that it evaluates.
+ * @param variant takes the steps instead. It has the same states and transitions, with other guards and actions
+ */
+export function createRecorder<M extends AnyStateMachine>(
+  original: M,
+  listener: StepListener,
+  variant: M = original,
+): Recorder<M> {
   checkXStateVersion(original, original.id);
   const transitions = transitionsOf(original.root);
   // The caller may use `snapshot.can()`, which evaluates guards, too.
   let isStepping = false;
-  const machine = withObservedGuards(original, transitions, (transition, result) =>
+  const machine = withObservedGuards(variant, transitions, (transition, result) =>
     isStepping ? listener.onGuard(transition, result) : result,
   );
   const keyOf = ({ node, event, index }: NamedTransition) => JSON.stringify([node.path, event, index]);
@@ -76,11 +83,11 @@ function withObservedGuards<M extends AnyStateMachine>(
       result = value;
       return true;
     };
-    const evaluate = or([and([transition.guard as () => boolean, remember(true)]), remember(false)]);
+    const list = transitionList(config, node, event);
+    const evaluate = or([and([list[index]!.guard as () => boolean, remember(true)]), remember(false)]);
     // XState shows this name if the guard throws. The position keeps it from replacing any other guard.
     const guard = `${name} (transition ${position + 1})`;
     guards[guard] = and([evaluate, () => onGuard(named, result)]);
-    const list = transitionList(config, node, event);
     setTransitions(config, node, event, list.with(index, { ...list[index], guard }));
   }
   return buildBounded(config, machine).provide({ guards } as never) as M;

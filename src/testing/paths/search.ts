@@ -1,35 +1,29 @@
-import type { AnyEventObject, AnyMachineSnapshot, AnyStateMachine, AnyStateNode } from 'xstate';
-import { formatNumber, messageOf } from '../../util/format.ts';
-import { dataText, eventName, eventsIn, listChildren } from './events.ts';
+import type { AnyEventObject, AnyMachineSnapshot, AnyStateMachine } from 'xstate';
+import { messageOf } from '../../util/format.ts';
+import { compareChildren, isPromise, listChildren } from './events.ts';
+import { Goals } from './goals.ts';
+import { listLateVisits } from './late.ts';
+import { watchFields } from './missing.ts';
 import type { PartialModel } from './model.ts';
-import { type NamedTransition, stateName } from './names.ts';
-import { endedChildOf, pendingOf, withPending } from './pending.ts';
-import { createRecorder, type Recorder } from './recorder.ts';
+import { isDelay, pendingOf, withPending } from './pending.ts';
+import { isRecorded, occasionOf, type Runner, type Trace } from './runner.ts';
 import { FieldValues, serializeControlState } from './serialize.ts';
-import { isOwnChart, type PureStepper, stepperOf } from './stepper.ts';
 import type { Timers } from './timers.ts';
+import { listMoves, type Move, type Visit } from './visit.ts';
 
 type AnyModel = PartialModel<AnyStateMachine>;
 
-/** The last step of a path. Paths share their beginnings, or a long chain of states would take quadratic memory. */
-export type Step = {
-  /** The index of the input. */
-  readonly input: number;
-  readonly depth: number;
-  /** Null for the start. */
-  readonly via: {
-    readonly from: Visit;
-    readonly event: AnyEventObject;
-    readonly possible: readonly AnyEventObject[];
-  } | null;
-};
-
-export type Visit = Step & { readonly state: AnyMachineSnapshot };
-
 /** A fault of the machine, and the shortest path to it. */
-export type Failure = { readonly text: string; readonly step: Step | Visit; readonly cause?: unknown };
+export type Failure = { readonly text: string; readonly step: Move | Visit; readonly cause?: unknown };
 
-export const DEFAULT_MAX_STATES = 20_000;
+/** The end of a path, and the goals that no earlier path has reached. */
+export type PathEnd = { readonly visit: Visit; readonly goals: readonly string[] };
+
+/** A search that must be complete gets more states than one that only collects a suite. */
+export function getDefaultMaxStates({ invariants, all }: AnyModel): number {
+  return invariants || all ? 20_000 : 1500;
+}
+
 /**
  * The work for each of `maxStates`, in characters of serialized states. It ends the search of a machine with many events
  * or a growing list. A limit on time would give other tests on another computer.
@@ -40,89 +34,62 @@ const WORK_PER_CHILD = 100;
 const WORK_PER_ZONE = 5;
 /** After so many returns to a known state with other times, the search merges the zones of each state. */
 const MAX_EXACT_ZONES = 500;
-const MAX_NAMED_EVENTS = 40;
+/** Ends a loop of timers without a delay. */
+const MAX_TIMERS_PER_TICK = 100;
 
 /** A breadth-first search of a model. The constructor runs it. */
 export class Search {
   readonly model: AnyModel;
-  readonly recorder: Recorder<AnyStateMachine>;
+  readonly goals: Goals;
   /** The first path to each state. A state occurs again if its timers or children differ. */
   readonly visits: Visit[] = [];
   /** The paths that end with something new: a transition, a guard's result, a state or an example. With `all`, every path. */
-  readonly paths: Visit[] = [];
+  readonly paths: PathEnd[] = [];
   /** The last new state for each input. */
   readonly farthest: Visit[] = [];
-  readonly taken = new Set<NamedTransition>();
-  /** The names of the states in which the machine has waited. */
-  readonly rested = new Set<string>();
-  readonly entered = new Set<AnyStateNode>();
   /** The ids and logic names of all children. */
   readonly actorNames = new Set<string>();
   /** The steps that throw, and the broken invariants. */
   readonly failures = new Map<string, Failure>();
-  /** The first path on which the failure of a child ends the machine, by the child's name in `errors`. */
-  readonly unhandled = new Map<string, Visit>();
+  /** The first step that reads each piece of missing data. */
+  readonly missing = new Map<string, Move>();
+  /** The steps that throw after their path has read missing data. */
+  readonly excused = new Map<string, Failure>();
   readonly values = new FieldValues();
   isCutOff = false;
-  readonly #stepper: PureStepper<AnyStateMachine>;
+  /** Whether any step has thrown, with or without missing data. */
+  hasBlockedSteps = false;
+  readonly #runner: Runner;
+  readonly #isRecorded: boolean;
   readonly #inputs: readonly unknown[];
   readonly #maxStates: number;
-  /** The zones of each state, by its running timers and ended children. */
+  /** The zones of each state, by its running timers, its ended children and the marks of its path. */
   readonly #known = new Map<string, Map<string, readonly Timers[]>>();
   /** The visits whose last step did something new. */
   readonly #novel = new Set<Visit>();
+  /** The state of each visit, with its running timers and ended children. */
+  readonly #places = new Map<Visit, string>();
+  readonly #expandedPlaces = new Set<string>();
   /** The context of each visit, as it was when the search found it. Empty with `serialize`. */
   readonly #contexts = new Map<object, ReturnType<FieldValues['numbersOf']>>();
-  readonly #covered = new Set<unknown>();
-  /** What the current step has done: its transitions, and the names of those whose guard was false. */
-  #goals: (NamedTransition | string)[] = [];
   #work = 0;
+  #zoneReturns = 0;
 
-  constructor(model: AnyModel) {
-    const { machine, inputs = [undefined], maxStates = DEFAULT_MAX_STATES } = model;
+  /** @param sought goals after which the search may end; null to find every state */
+  constructor(model: AnyModel, runner: Runner, sought: readonly string[] | null = null) {
+    const { inputs = [undefined], maxStates = getDefaultMaxStates(model) } = model;
     this.model = model;
+    this.goals = new Goals(model);
+    this.#runner = runner;
+    this.#isRecorded = isRecorded(model);
     this.#inputs = inputs;
     this.#maxStates = maxStates * inputs.length;
-    this.recorder = createRecorder(machine, {
-      onMicrostep: (taken, activeStates) => {
-        this.#work += WORK_PER_MICROSTEP;
-        this.#goals.push(...taken);
-        for (const node of activeStates) this.entered.add(node);
-      },
-      onGuard: (transition, result) => {
-        if (!result) this.#goals.push(transition.name);
-        return result;
-      },
-    });
-    // The stepper of this project is much faster, but does not report transitions.
-    this.#stepper = model.all && isOwnChart(machine) ? stepperOf(machine) : this.recorder;
-    this.#run();
+    this.#run(sought);
   }
 
   /** The number of different states. */
   get states(): number {
     return this.#known.size;
-  }
-
-  /** Whether `taken` and `entered` are known. */
-  get isRecording(): boolean {
-    return this.#stepper === this.recorder;
-  }
-
-  inputOf({ input }: Step): unknown {
-    return this.#inputs[input];
-  }
-
-  /** A path in words, such as `pay, after 10 s`. */
-  nameOf(last: Step): string {
-    const steps = listSteps(last);
-    const omitted = steps.splice(MAX_NAMED_EVENTS / 2, steps.length - MAX_NAMED_EVENTS).length;
-    const names = steps.map(({ from, event, possible }) =>
-      eventName(this.model, from.state, event, possible),
-    );
-    if (omitted > 0) names.splice(MAX_NAMED_EVENTS / 2, 0, `… ${formatNumber(omitted)} more …`);
-    if (this.#inputs.length > 1) names.unshift(`input ${dataText(this.inputOf(last))}`);
-    return names.join(', ') || 'the start';
   }
 
   /** The context fields that a step has changed in place. Paths share their states, so that falsifies the search. */
@@ -135,47 +102,112 @@ export class Search {
     return [...new Set(mutated)];
   }
 
-  #run(): void {
-    for (const input of this.#inputs.keys()) this.#take({ input, depth: 0, via: null });
+  #run(sought: readonly string[] | null): void {
+    const maxWork = Math.max(this.#maxStates, getDefaultMaxStates(this.model)) * WORK_PER_STATE;
+    for (const input of this.#inputs.keys()) this.#take({ input, depth: 0, via: null }, false);
     for (const from of this.visits) {
       // Beyond its limit, the search goes on only where it has found something new, to cover the rest of the chart.
-      this.isCutOff ||=
-        this.#work + 2 * this.values.characters >
-        Math.max(this.#maxStates, DEFAULT_MAX_STATES) * WORK_PER_STATE;
-      if (this.isCutOff && !this.#novel.has(from)) continue;
+      const isSatisfied = sought?.every((goal) => this.goals.includes(goal)) ?? false;
+      this.isCutOff ||= !isSatisfied && this.#work + 2 * this.values.characters > maxWork;
+      if ((isSatisfied || this.isCutOff) && !this.#novel.has(from)) continue;
       for (const { id, name } of listChildren(from.state)) this.actorNames.add(id).add(name);
-      const possible = eventsIn(this.model, from.state);
-      for (const event of possible)
-        this.#take({ input: from.input, depth: from.depth + 1, via: { from, event, possible } });
+      const isFirstVisit = from.timing === 'settled' && this.#isFirstAtPlace(from, '');
+      const possible = this.#runner.eventsIn(from.state);
+      for (const event of possible) this.#take(follow(from, event, possible), isFirstVisit);
     }
   }
 
-  #take(step: Step): void {
-    const state = this.#compute(step);
-    if (state === null) return;
-    const visit = { ...step, state };
-    const isNovel = this.#cover(visit);
-    this.#checkInvariants(visit);
-    if (step.via !== null && (isNovel || this.model.all)) this.paths.push(visit);
-    const added = this.#add(visit, isNovel);
-    if (added !== null && isNovel) this.#novel.add(added);
+  #isFirstAtPlace(visit: Visit, purpose: string): boolean {
+    if (!this.model.all) return false;
+    const key = `${purpose} ${this.#places.get(visit)}`;
+    return this.#expandedPlaces.size < this.#expandedPlaces.add(key).size;
   }
 
-  /** The state after a step; null if it throws. */
-  #compute(step: Step): AnyMachineSnapshot | null {
-    const { via } = step;
-    this.#goals = [];
-    this.#work += WORK_PER_CHILD * Object.keys(via?.from.state.children ?? {}).length;
-    try {
-      if (via === null) return this.#stepper.start(this.inputOf(step)).snapshot;
-      return this.#stepper.step(via.from.state, via.event).snapshot;
-    } catch (cause) {
+  /** @param isWanted whether the step gets a path even if it does nothing new */
+  #take(move: Move, isWanted: boolean): void {
+    for (const { visit, trace } of this.#compute(move)) {
+      const goals = this.goals.cover(visit, trace);
+      const isNovel = this.goals.approachesDone(visit) || goals.length > 0 || move.via === null;
+      this.#checkInvariants(visit);
+      const isKept = isWanted || (move.via === null ? trace.assumes.length > 0 : goals.length > 0);
+      const end = isKept ? this.#settle({ visit, goals }) : null;
+      if (end !== null) this.paths.push(end);
+      const added = this.#add(visit, isNovel);
+      if (added !== null && isNovel) this.#novel.add(added);
+      if (occasionOf(this.model) === 'any') this.#addLatePaths(end?.visit, added);
+    }
+  }
+
+  /** Extends a path until the clock has fired all timers that are due, as far as that is possible. */
+  #settle(end: PathEnd): PathEnd {
+    let { visit, goals } = end;
+    for (let count = 0; visit.timing === 'mid-tick' && count < MAX_TIMERS_PER_TICK; count += 1) {
+      const possible = this.#runner.eventsIn(visit.state);
+      const { timers } = pendingOf(visit.state);
+      const due = possible.find(({ type }) => timers.canFire(type));
+      const [next] = due === undefined ? [] : this.#compute(follow(visit, due, possible));
+      if (next === undefined) break;
+      visit = next.visit;
+      goals = [...goals, ...this.goals.cover(visit, next.trace)];
+    }
+    return { visit, goals };
+  }
+
+  /** A cancelled timer is tried after each step that cancels it, and an abandoned promise in each later state. */
+  #addLatePaths(end: Visit | undefined, added: Visit | null): void {
+    const isNew =
+      added?.timing === 'settled' && this.#isFirstAtPlace(added, `late ${idsOf(added.abandoned)}`);
+    for (const visit of listLateVisits(this.model, end, isNew ? added : undefined))
+      this.paths.push({ visit, goals: this.goals.coverEvent(visit) });
+  }
+
+  /** The visits in which a step can end. A step that throws has none. */
+  #compute(move: Move): { readonly visit: Visit; readonly trace: Trace }[] {
+    const { via, input } = move;
+    const trigger =
+      via === null ? { input: this.#inputs[input] } : { state: via.from.state, event: via.event };
+    const earlier = via?.from.missing ?? [];
+    return this.#runner.run(trigger).flatMap((outcome) => {
+      const { trace } = outcome;
+      this.#work += WORK_PER_CHILD * Object.keys(via?.from.state.children ?? {}).length;
+      this.#work += WORK_PER_MICROSTEP * trace.microsteps.length;
+      for (const one of trace.missing) if (!this.missing.has(one)) this.missing.set(one, move);
+      if ('state' in outcome) {
+        const { state } = outcome;
+        const missing = trace.missing.size === 0 ? earlier : [...new Set([...earlier, ...trace.missing])];
+        const marks = { abandoned: this.#listAbandoned(move, state), timing: timingOf(move, state) };
+        return [{ visit: { ...move, state, missing, assumes: trace.assumes, ...marks }, trace }];
+      }
+      const { cause } = outcome;
+      this.hasBlockedSteps = true;
       this.#work += 2 * WORK_PER_MICROSTEP;
       const key = `${via?.event.type} ${messageOf(cause).replace(/\d+/g, '')}`;
-      if (!this.failures.has(key))
-        this.failures.set(key, { text: `A step throws: ${messageOf(cause)}`, step, cause });
-      return null;
-    }
+      if (this.failures.has(key) || trace.missing.size > 0) return [];
+      const isExcused = earlier.length > 0 && !this.#throwsWithAnyData(via!);
+      const failures = isExcused ? this.excused : this.failures;
+      if (!failures.has(key))
+        failures.set(key, { text: `A step throws: ${messageOf(cause)}`, step: move, cause });
+      return [];
+    });
+  }
+
+  /** Whether a step after missing data still throws if it sees only the context that this data cannot have affected. */
+  #throwsWithAnyData({ from, event }: NonNullable<Move['via']>): boolean {
+    const clean = listMoves(from).findLast(({ missing }) => missing.length === 0)?.state.context ?? {};
+    // An empty field may be one that the missing data would have filled.
+    const unaffected = Object.entries(from.state.context ?? {}).filter(
+      ([field, value]) => value !== null && value === clean[field],
+    );
+    const context = watchFields(Object.fromEntries(unaffected), () => 'the context');
+    const state = withPending({ ...from.state, context }, pendingOf(from.state));
+    return this.#runner.run({ state, event }).every((one) => 'cause' in one && one.trace.missing.size === 0);
+  }
+
+  #listAbandoned({ via }: Move, state: AnyMachineSnapshot): Visit['abandoned'] {
+    if (via === null || occasionOf(this.model) !== 'any') return [];
+    const { abandoned } = compareChildren(via.from.state, via.event, state);
+    const promises = abandoned.filter((child) => isPromise(child, via.from.state));
+    return promises.length > 0 ? promises : via.from.abandoned;
   }
 
   #checkInvariants(step: Visit): void {
@@ -193,65 +225,48 @@ export class Search {
     }
   }
 
-  /** Notes what a step has done. Returns whether no earlier step did all of that. */
-  #cover(visit: Visit): boolean {
-    const { via, state } = visit;
-    const countGoals = () => this.#covered.size + this.taken.size + this.unhandled.size;
-    const before = countGoals();
-    for (const goal of this.#goals) {
-      if (typeof goal === 'string') this.#covered.add(goal);
-      else this.taken.add(goal);
-    }
-    for (const node of state._nodes) {
-      if (!this.#covered.has(node)) this.rested.add(stateName(node));
-      this.#covered.add(node);
-    }
-    if (via === null) return true;
-    const { event, possible, from } = via;
-    // A function may yield thousands of events.
-    if (typeof this.model.events !== 'function' && state.status !== 'error') {
-      const example = possible.indexOf(event) - possible.findIndex(({ type }) => type === event.type);
-      if (example > 0) this.#covered.add(`example ${example} of ${event.type}`);
-    }
-    const failed = state.status === 'error' ? endedChildOf(event.type) : undefined;
-    if (failed !== undefined) {
-      const name = listChildren(from.state).find(({ id }) => id === failed)?.name ?? failed;
-      if (!this.unhandled.has(name)) this.unhandled.set(name, visit);
-    }
-    return countGoals() > before;
-  }
-
   /** Queues the end of a path, unless the search knows that state or has reached its limit. */
   #add(visit: Visit, isNovel: boolean): Visit | null {
-    const { input, state } = visit;
+    const { input, state, timing } = visit;
     const { serialize, maxValues } = this.model;
     const numbers = serialize ? null : this.values.numbersOf(state.context, maxValues);
     const key = `${input} ${serialize ? serialize(state) : serializeControlState(state, maxValues !== undefined) + JSON.stringify(numbers)}`;
     const known = this.#known.get(key) ?? new Map<string, readonly Timers[]>();
     const pending = pendingOf(state);
-    const variant = `${pending.timers.running.map(({ id }) => id)} ${pending.ended}`;
+    const running = `${idsOf(pending.timers.running)} ${pending.ended}`;
+    const variant = `${running} ${timing} ${visit.missing.length > 0} ${idsOf(visit.abandoned)}`;
     const zones = known.get(variant) ?? [];
-    if (this.isRecording || known.size === 0) this.#work += key.length + WORK_PER_ZONE * zones.length;
+    if (known.size === 0 || this.#isRecorded) this.#work += key.length + WORK_PER_ZONE * zones.length;
     if (zones.some((zone) => zone.includes(pending.timers))) return null;
     this.isCutOff ||= known.size === 0 && this.states >= this.#maxStates;
     if (this.isCutOff && !isNovel) return null;
     const all = [...zones, pending.timers];
-    const isExact = zones.length === 0 || this.visits.length - this.states < MAX_EXACT_ZONES;
+    if (zones.length > 0) this.#zoneReturns += 1;
+    const isExact = zones.length === 0 || this.#zoneReturns <= MAX_EXACT_ZONES;
     const merged = isExact ? null : all.reduce((wide, zone) => wide.widen(zone));
     const added = merged
       ? { ...visit, state: withPending(state, { ...pending, timers: merged.wait() }) }
       : visit;
+    if (known.size === 0 && timing === 'settled') this.farthest[input] = added;
     this.#known.set(key, known.set(variant, merged ? [merged] : all));
-    if (known.size === 1 && zones.length === 0) this.farthest[input] = added;
     if (numbers !== null && !this.#contexts.has(state.context)) this.#contexts.set(state.context, numbers);
+    if (this.model.all) this.#places.set(added, `${key} ${running}`);
     this.visits.push(added);
     return added;
   }
 }
 
-/** The steps of a path after its start, in order. */
-export function listSteps(last: Step): NonNullable<Step['via']>[] {
-  const steps: NonNullable<Step['via']>[] = [];
-  for (let { via } = last; via !== null; via = via.from.via) steps.push(via);
-  return steps.reverse();
+function follow(from: Visit, event: AnyEventObject, possible: readonly AnyEventObject[]): Move {
+  return { input: from.input, depth: from.depth + 1, via: { from, event, possible } };
+}
+
+function idsOf(items: readonly { readonly id: string }[]): string {
+  return items.map(({ id }) => id).join();
+}
+
+function timingOf({ via }: Move, state: AnyMachineSnapshot): Visit['timing'] {
+  if (via === null) return 'settled';
+  if (via.from.timing === 'undrivable') return 'undrivable';
+  if (!isDelay(via.event.type)) return via.from.timing === 'settled' ? 'settled' : 'undrivable';
+  return state.status === 'active' && pendingOf(state).timers.isAnyDue ? 'mid-tick' : 'settled';
 }

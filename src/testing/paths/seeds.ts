@@ -31,7 +31,7 @@ export function recordSeed(
 }
 
 /** All keys and values inside the roots. The fields of an actor would lead to its whole system. */
-function collectValues(roots: readonly unknown[]): Set<unknown> {
+export function collectValues(roots: readonly unknown[]): Set<unknown> {
   const values = new Set(roots);
   for (const value of values) {
     if (typeof value !== 'object' || value === null || isActor(value)) continue;

@@ -14,6 +14,7 @@ import {
 import { createSeededReadings, withReadings } from '../../host/virtual-globals.ts';
 import { checkXStateVersion } from '../../runtime/introspection/machines.ts';
 import { type ChartStep, createStepper, type Stepper } from '../../runtime/step.ts';
+import { noteMissing } from './missing.ts';
 import { statesOf, typeName } from './names.ts';
 import { pendingOf, type ResolvedAction, trackPending } from './pending.ts';
 import { findFreeSeed, recordSeed } from './seeds.ts';
@@ -83,13 +84,19 @@ export function createXStateStepper<M extends AnyStateMachine>(
     if (Object.keys(self.system.getAll()).length > 0) self = createSelf();
     const { system } = self;
     const getAll = () => ({ ...listRegistered(before), ...system.getAll() });
+    let absentId: string | undefined;
+    const get = (id: string) => {
+      const actor = getAll()[id];
+      if (actor === undefined) absentId = id;
+      return actor;
+    };
     self.getSnapshot = () => before as never;
     const actions: ResolvedAction[] = [];
     const scope: AnyActorScope = {
       self,
       id: self.id,
       sessionId: self.sessionId,
-      system: Object.assign(Object.create(system), { getAll, get: (id: string) => getAll()[id] }),
+      system: Object.assign(Object.create(system), { getAll, get }),
       logger() {},
       defer() {},
       emit() {},
@@ -98,10 +105,17 @@ export function createXStateStepper<M extends AnyStateMachine>(
     };
     let { seeded } = pendingOf(before);
     let seed: number | undefined;
-    const after = withFixedReadings(
-      () => compute(scope),
-      () => (seed ??= findFreeSeed(seeded, before)),
-    );
+    let after: AnyMachineSnapshot | undefined;
+    try {
+      after = withFixedReadings(
+        () => compute(scope),
+        () => (seed ??= findFreeSeed(seeded, before)),
+      );
+    } finally {
+      // In an application, the machine may be part of a larger system.
+      if (absentId !== undefined && (after === undefined || after.status === 'error'))
+        noteMissing(`the actor with the systemId "${absentId}" (invoke it in the machine)`);
+    }
     if (seed !== undefined) seeded = recordSeed(seeded, seed, before, after);
     const emits = actions.filter(({ type }) => type === 'xstate.emit');
     return {

@@ -4,7 +4,7 @@
  * Algorithms and Tools", 2004, section 4).
  */
 
-type Timer = { readonly id: string; readonly delayMs: number };
+export type Timer = { readonly id: string; readonly delayMs: number };
 
 /** `older` has the ids of the running timers that have certainly started before this one. They win a tie. */
 type RunningTimer = Timer & { readonly older: readonly string[] };
@@ -27,7 +27,7 @@ export class Timers {
   /** Starts a timer now. One with an infinite delay never fires. */
   start({ id, delayMs: givenMs }: Timer): Timers {
     if (givenMs === Number.POSITIVE_INFINITY) return this;
-    const delayMs = Math.max(0, Math.trunc(givenMs)) || 0;
+    const delayMs = toWholeMs(givenMs);
     const older = this.running.map((timer) => timer.id);
     const index = older.filter((other) => other < id).length;
     const rows = this.#bounds.map((row) => row.toSpliced(index + 1, 0, row[0]! - delayMs));
@@ -54,6 +54,11 @@ export class Timers {
   canFire(id: string): boolean {
     const due = this.#timeOf(id);
     return due > 0 && this.#boundsOfNext(due).every((ms, other) => ms + this.#bounds[other]![due]! >= 0);
+  }
+
+  /** Whether a timer is certainly due now, so that no time can pass. */
+  get isAnyDue(): boolean {
+    return this.#bounds.some(([aheadMs], due) => due > 0 && aheadMs! <= 0);
   }
 
   /** The other timers at the moment when this one fires. */
@@ -108,6 +113,11 @@ export class Timers {
     const limits = [0, ...this.running.map(({ id }) => (older.includes(id) ? -1 : 0))];
     return this.#bounds[due]!.map((ms, other) => Math.min(ms, limits[other]!));
   }
+}
+
+/** A delay as `setTimeout` reads it. */
+export function toWholeMs(delayMs: number): number {
+  return Math.max(0, Math.trunc(delayMs)) || 0;
 }
 
 /** Derives all implied bounds, by the Floyd-Warshall algorithm. */

@@ -207,7 +207,7 @@ const subject: Subject<Machine> = {
     JSON.stringify([
       input.voters,
       state.value,
-      state.context.votedFor,
+      state.context?.votedFor,
       events.slice(-2).map(({ type }) => type),
     ]),
   walks: [

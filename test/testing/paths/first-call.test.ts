@@ -13,10 +13,10 @@ function reportOf(model: AnyModel): string {
   }
 }
 
-/** The model with the options that its report proposes. */
+/** The model with the bounds that its report proposes. */
 function paste(model: AnyModel): AnyModel {
-  const [options] = /^\{\n.*^\}$/ms.exec(reportOf(model))!;
-  return { ...model, ...new Function('machine', `return ${options}`)(model.machine) };
+  const [, option] = /add `(maxValues: .*?)`/.exec(reportOf(model))!;
+  return { ...model, ...new Function(`return { ${option} }`)() };
 }
 
 function createVending(most: number): AnyStateMachine {
@@ -113,23 +113,11 @@ it('the proposed bounds do not hide a broken invariant', () => {
   expect(() => pathsOf(model)).toThrow('"few" does not hold');
 });
 
-it('a transition that lacks an example is unreached, and gets one of the right type', () => {
-  const machine = createMachine({
-    context: ({ input }) => ({ ...Object(input) }),
-    on: {
-      rename: {
-        guard: ({ context, event }) => event.name?.slice(0, 9).trim().length > context.least,
-        actions() {},
-      },
-    },
-  });
-  expect(pathsOf(machine).unreached).toEqual(['(root) rename']);
-  expect(pathsOf(paste({ machine })).unreached).toEqual([]);
-  const misspelt = [{ type: 'rename' }, { type: 'renam', name: 'Ada' }];
-  expect(pathsOf({ ...paste({ machine }), events: misspelt })).toMatchObject({
-    unreached: ['(root) rename'],
-    report: expect.stringContaining('No state handles the example event "renam"'),
-  });
+it('the report names a misspelt example', () => {
+  const machine = createMachine({ on: { rename: { actions() {} } } });
+  expect(pathsOf({ machine, events: [{ type: 'renam' }] }).report).toBe(
+    'No state handles the example event "renam".',
+  );
 });
 
 it('the bound on a list also bounds the children in it', () => {
@@ -175,9 +163,9 @@ describe('a request', () => {
     ['a false guard', { invoke: { src: 'lookUp', onError: { guard: () => false, target: 'idle' } } }],
     ['a spawn', { entry: spawnChild('lookUp') }],
   ])('stops the machine if it fails with %s', (_, fetching) => {
-    const machine = create(fetching);
+    const machine = create({ ...fetching, on: { cancel: 'idle' } });
     const { paths, unreached } = pathsOf(machine);
-    expect(paths.filter(({ state }) => state.status === 'error')).toHaveLength(1);
+    expect(paths.map(({ state }) => state.status)).toContain('error');
     expect(unreached).toEqual([expect.stringContaining('a failure of "lookUp" stops the machine (type, ')]);
     expect(pathsOf({ machine, errors: { lookUp: [] } }).unreached).toEqual([]);
   });
@@ -187,12 +175,35 @@ describe('a request', () => {
       invoke: { src: 'lookUp', onDone: { actions() {} }, onError: { actions() {} } },
     });
     const { paths } = pathsOf({ machine, all: true, errors: { lookUp: [404, new Error('offline')] } });
-    expect(paths.map(({ name }) => name)).toEqual([
+    expect(paths.map(({ name }) => name).filter((name) => !name.includes('ignored'))).toEqual([
       'type',
       'type, done',
       'type, error 404',
       'type, error {"message":"offline"}',
     ]);
+  });
+
+  const stuck = [
+    'the machine can never leave the state fetching after "lookUp" has succeeded. Add an onDone',
+  ];
+  const child = createMachine({ initial: 'a', states: { a: { on: { go: 'b' } }, b: { type: 'final' } } });
+  it.each([
+    ['has only an onError', { invoke: { src: 'lookUp', onError: 'idle' } }, stuck],
+    ['is a machine that ends', { invoke: { id: 'lookUp', src: child } }, stuck],
+    ['has a timeout', { invoke: { src: 'lookUp', onError: 'idle' }, after: { 5: 'idle' } }, []],
+    [
+      'handles its result in place',
+      { invoke: { src: 'lookUp', onDone: { actions() {} }, onError: 'idle' } },
+      [],
+    ],
+    ['is absent', {}, []],
+  ])('that %s may leave the machine without an exit', (_, fetching, expected) => {
+    const machine = create(fetching);
+    const needsInput = createMachine(
+      { ...machine.config, context: ({ input }: { input: { a: object } }) => input.a } as never,
+      { actors },
+    );
+    expect([pathsOf(machine).unreached, pathsOf(needsInput).unreached]).toEqual([expected, expected]);
   });
 
   it('is no callback, which fails only with an example', () => {
@@ -232,27 +243,45 @@ describe('the report', () => {
     },
   });
 
-  it('lists all missing examples at once, also behind guards and steps that throw', () => {
-    expect(reportOf({ machine: inbox })).toContain(`{
-  machine: machine.provide({ guards: { mayLock: () => true }, delays: { idle: 1000 } }),
-  inputs: [{ user: { name: 'text1' } }],
-  events: [{ type: 'unlock', by: 'key' }, { type: 'unlock', by: 'other' }],
-  outputs: { loadMails: [[{ subject: 'text1' }]] },
-  errors: { loadMails: [{ response: { status: 1 } }] },
-}`);
-    expect(pathsOf(paste({ machine: inbox }))).toMatchObject({
-      unreached: [],
-      report: 'No path takes "loading error #2".',
-    });
+  const examples: AnyModel = {
+    machine: inbox.provide({ guards: { mayLock: () => true }, delays: { idle: 1000 } }),
+    inputs: [{ user: { name: 'Ada' } }],
+    events: [{ type: 'unlock', by: 'key' }],
+    outputs: { loadMails: [[{ subject: 'tea' }]] },
+    errors: { loadMails: [{ response: { status: 1 } }, { response: { status: 0 } }] },
+  };
+
+  it('is empty with all examples, and every path is real', () => {
+    const { paths, report } = pathsOf({ ...examples, invariants: { any: () => true } });
+    expect([report, new Set(paths.map(({ kind }) => kind))]).toEqual(['', new Set(['real'])]);
   });
 
-  it('lists each step that throws, and asks for the output that a later event reads', () => {
-    const report = reportOf({ ...paste({ machine: inbox }), outputs: {}, errors: {} });
-    expect(report.match(/^after: .*/gm)).toEqual([
-      'after: unlock {"by":"key"}, error',
-      'after: unlock {"by":"key"}, done, sort',
-    ]);
-    expect(report.match(/^ {2}\w+/gm)).toEqual(['  outputs', '  errors']);
+  it.each([
+    [{ inputs: undefined }, 'the input (`inputs`), after: the start'],
+    [{ events: [] }, 'the field "by" of the event "unlock" (`events`), after: unlock'],
+    [{ outputs: {} }, 'the result of "loadMails" (`outputs`), after: unlock, done'],
+    [{ errors: {} }, 'the field "response" of the error of "loadMails" (`errors`), after: unlock, error'],
+    [{ machine: inbox }, 'the guard "mayLock" (`machine.provide`)'],
+    [{ machine: inbox }, 'the delay "idle" (`machine.provide`)'],
+  ])('names missing data, without which invariants do not pass (%#)', (lack, text) => {
+    const model = { ...examples, ...lack } as AnyModel;
+    const { report } = pathsOf(model);
+    expect(report).toContain(text);
+    expect(report).not.toContain('No path');
+    const checked = () => pathsOf({ ...model, invariants: { any: () => true } });
+    expect(checked).toThrow('The invariants cannot be checked in every state');
+    expect(checked).toThrow(text);
+  });
+
+  it('lists a step that throws after missing data, and an actor that is neither implemented nor described', () => {
+    const { report, unreached } = pathsOf({ ...examples, outputs: {} });
+    expect(report).toMatch(/after: unlock, done, sort\n.*This path has read missing data/s);
+    expect(unreached).toEqual([expect.stringContaining('"loadMails", which has no implementation')]);
+  });
+
+  it('lists each step that throws on the examples', () => {
+    const wrong = { ...examples, outputs: { loadMails: [null] }, errors: { loadMails: [{}] } };
+    expect(() => pathsOf(wrong)).toThrow(/after: unlock, error\n.*after: unlock, done, sort/s);
   });
 
   it('names an endless loop of eventless transitions', () => {
@@ -265,7 +294,11 @@ describe('the report', () => {
       context: () => ({ seen: new Set() }),
       on: { look: { actions: assign({ seen: ({ context }) => context.seen.add(1) }) } },
     });
-    expect(() => pathsOf(machine)).toThrow('changes context.seen in place');
+    expect(pathsOf(machine)).toMatchObject({
+      paths: [{ name: 'abstract: look' }],
+      report: expect.stringContaining('changes context.seen in place'),
+    });
+    expect(() => pathsOf({ machine, invariants: { any: () => true } })).toThrow('in place');
     expect(pathsOf({ machine, maxValues: { seen: 0 } }).unreached).toEqual([]);
   });
 
@@ -279,6 +312,6 @@ describe('the report', () => {
     [{ errors: { load: [] } }, 'errors names the unknown actor "load"'],
     [{ maxValues: { mail: 1 } }, 'unknown field "mail"; the context has user and mails'],
   ])('is an error for the options %j', (options, text) => {
-    expect(() => pathsOf({ ...paste({ machine: inbox }), ...(options as object) })).toThrow(text);
+    expect(() => pathsOf({ ...examples, ...(options as object) })).toThrow(text);
   });
 });

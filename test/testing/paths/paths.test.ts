@@ -8,6 +8,7 @@ import {
   coverageFaults,
   driverOf,
   mutantsOf,
+  type Paths,
   pathsOf,
   type Reference,
   takePath,
@@ -101,9 +102,9 @@ describe('the paths of a machine with actors and delays', () => {
       on: { ADD: { actions: assign({ count: ({ context }) => context.count + 1 }) } },
     });
     const { states, paths, cutOff, unreached } = pathsOf(machine);
-    expect([states, paths.length]).toEqual([20_000, 1]);
-    expect(cutOff).toContain('cut off after 20,000 states: the context field "count" has the most values');
-    expect(unreached).toEqual([cutOff]);
+    expect([states, paths.length]).toEqual([1500, 1]);
+    expect(cutOff).toContain('cut off after 1,500 states: the context field "count" has the most values');
+    expect(unreached).toEqual([]);
     const bounded = pathsOf({ machine, maxValues: { count: 100 } });
     expect(bounded.paths.at(-1)!.name).toMatch(/^(ADD, ){20}… 60 more …(, ADD){20}$/);
   });
@@ -157,7 +158,7 @@ describe('the paths of a machine with actors and delays', () => {
       invoke: { id: 'log', src: createMachine({}), systemId: 'logger' },
       on: { look: { actions: assign({ logger: ({ system }) => system.get('logger').id }) } },
     });
-    expect(pathsOf({ machine, all: true }).paths.map(({ state }) => state.context.logger)).toEqual([
+    expect(pathsOf({ machine, all: true }).paths.map(({ state }) => state.context?.logger)).toEqual([
       'log',
       'log',
     ]);
@@ -188,8 +189,10 @@ describe('the paths of a machine with actors and delays', () => {
         d: {},
       },
     });
-    expect(pathsOf(machine).unreached).toEqual(['c', 'd']);
-    expect(pathsOf({ machine, events: [{ type: 'press', key: 'x' }] }).unreached).toEqual([]);
+    const lastOf = ({ paths }: Paths<typeof machine>) =>
+      paths.findLast(({ state }) => state.matches('d'))?.kind;
+    expect(lastOf(pathsOf(machine))).toBe('abstract');
+    expect(lastOf(pathsOf({ machine, events: [{ type: 'press', key: 'x' }] }))).toBe('real');
   });
 
   it('report a state with a guarded eventless transition, unless it is a choice that they pass through', () => {
@@ -210,7 +213,7 @@ describe('the paths of a machine with actors and delays', () => {
     expect(pathsOf(machine).unreached).toEqual(['candidate']);
   });
 
-  it('contain what actors return, and name the path on which an output is missing', () => {
+  it('contain what actors return', () => {
     const machine = createMachine({
       context: { size: 0 },
       initial: 'a',
@@ -228,9 +231,8 @@ describe('the paths of a machine with actors and delays', () => {
         b: {},
       },
     });
-    expect(() => pathsOf(machine)).toThrow(/undefined.*\nafter: done\n.*outputs: { load: \[\[1]] }/s);
     const { paths } = pathsOf({ machine, outputs: { load: ['ab', 'abc'] }, errors: { load: [] } });
-    expect(paths.map(({ state }) => state.context.size)).toEqual([2, 3]);
+    expect(paths.map(({ state }) => state.context?.size)).toEqual([2, 3]);
   });
 
   it('use the examples of events that have data, and other events without data', () => {
@@ -243,7 +245,6 @@ describe('the paths of a machine with actors and delays', () => {
         b: {},
       },
     });
-    expect(() => pathsOf(machine)).toThrow("events: [{ type: 'name', text: ");
     const texts = ['', 'ab'].map((text) => ({ type: 'name', text }) as const);
     const { paths } = pathsOf({ machine, events: texts });
     expect(paths.map(({ name, state }) => `${name}: ${state.value}`)).toEqual([
@@ -253,7 +254,7 @@ describe('the paths of a machine with actors and delays', () => {
     ]);
   });
 
-  it('report which states they do not reach, because a guard needs data', () => {
+  it('report which states they do not reach with the examples', () => {
     const machine = setup({
       types: { events: {} as { type: 'change'; text?: string } | { type: 'submit' } },
     }).createMachine({
@@ -279,12 +280,15 @@ describe('the paths of a machine with actors and delays', () => {
         done: {},
       },
     });
-    expect(pathsOf(machine).unreached).toEqual(['sending', 'sending.second', 'done']);
+    expect(pathsOf({ machine, events: [{ type: 'change' }] })).toMatchObject({
+      unreached: ['sending', 'sending.second', 'done'],
+      report: expect.stringContaining('With these guards and examples, the machine never reaches sending,'),
+    });
     const { unreached } = pathsOf({ machine, events: [{ type: 'change', text: 'hello' }] });
     expect(unreached).toEqual([]);
   });
 
-  it('need the input of the machine', () => {
+  it('are real only with the input of the machine', () => {
     const machine = setup({
       types: { input: {} as { items: string[] }, context: {} as { count: number } },
       // Only the pure functions of XState store an error of the start instead of throwing it.
@@ -294,8 +298,9 @@ describe('the paths of a machine with actors and delays', () => {
       initial: 'loading',
       states: { loading: { invoke: { src: 'load', onDone: 'loaded' } }, loaded: {} },
     });
-    expect(() => pathsOf(machine)).toThrow(/undefined.*\nafter: the start\n.*inputs: \[{ items: \[1] }]/s);
-    expect(pathsOf({ machine, inputs: [{ items: [] }] }).paths).toHaveLength(2);
+    const kindsOf = ({ paths }: Paths<typeof machine>) => paths.map(({ kind }) => kind);
+    expect(kindsOf(pathsOf(machine))).toEqual(['abstract', 'abstract']);
+    expect(kindsOf(pathsOf({ machine, inputs: [{ items: [] }] }))).toEqual(['real', 'real']);
   });
 
   it('cover every feature that XState has', () => {

@@ -54,7 +54,7 @@ it('pathsOf finds the states that XState finds, by paths of the same lengths', (
     const theirs = getShortestPaths(machine, { serializeState: keyOf });
     const { states, paths, cutOff } = pathsOf({ machine, all: true });
     const lengths = new Map([[keyOf(theirs[0]!.state), 0]]);
-    for (const { state, events } of paths)
+    for (const { state, events } of paths.filter((path) => path.kind === 'real'))
       if (!lengths.has(keyOf(state))) lengths.set(keyOf(state), events.length);
     expect(lengths).toEqual(new Map(theirs.map(({ state, weight }) => [keyOf(state), weight])));
     expect([states, cutOff]).toEqual([theirs.length, null]);
@@ -69,7 +69,8 @@ it('the default paths cover as much of a chart as all paths do', () => {
     const machine = counterMachine(new Tape(bytes));
     const [suite, every] = [false, true].map((all) => {
       const coverage = new Coverage(machine);
-      for (const path of pathsOf({ machine, all }).paths) takePath(path, coverage, () => () => {});
+      for (const path of pathsOf({ machine, all, maxStates: 20_000 }).paths)
+        if (path.kind === 'real') takePath(path, coverage, () => () => {});
       return coverage.report();
     });
     expect(coverageFaults(suite!)).toEqual(coverageFaults(every!));

@@ -26,12 +26,20 @@ it('the path to an outer deadline has all polls before it', () => {
 });
 
 it('a deadline of a week does not cut the search off', () => {
-  expect(pathsOf(createJob({ 604800000: 'timedOut' }, {}))).toMatchObject({ states: 2, unreached: [] });
+  const { paths, ...rest } = pathsOf(createJob({ 604800000: 'timedOut' }, {}));
+  expect(rest).toMatchObject({ states: 2, unreached: [] });
+  // The search has skipped most polls, so this path has not run.
+  const { kind, steps } = paths.find(({ state }) => state.matches('timedOut'))!;
+  const totalMs = steps.reduce((sum, step) => sum + (step.kind === 'wait' ? step.waitMs : 0), 0);
+  expect([kind, totalMs]).toEqual(['abstract', 604_800_000]);
 });
 
 it('a timer whose guard was false does not fire again', () => {
   const machine = createMachine({ after: { 5: { guard: () => false, actions() {} } } });
-  expect(pathsOf({ machine, all: true }).paths.map(({ name }) => name)).toEqual(['after 5 ms']);
+  expect(pathsOf({ machine, all: true }).paths.map(({ name }) => name)).toEqual([
+    'after 5 ms',
+    'abstract: after 5 ms [false]',
+  ]);
 });
 
 it('merged zones keep the order of timers that start together', () => {
@@ -57,7 +65,7 @@ it('the orders of many independent timers do not cut the search off', () => {
     { initial: 'off', states: { off: { on: { [name]: 'on' } }, on: { after: { 3000: 'off' } } } },
   ]);
   const machine = createMachine({ type: 'parallel', states: Object.fromEntries(toasts) });
-  expect(pathsOf(machine)).toMatchObject({ states: 128, unreached: [] });
+  expect(pathsOf({ machine, maxStates: 20_000 })).toMatchObject({ states: 128, cutOff: null });
 });
 
 /** The state values of a real actor, which may get `poke` at each millisecond, also between two timers. */
@@ -88,7 +96,7 @@ function exploreRealActor(machine: AnyStateMachine): Set<string> {
   return values;
 }
 
-it('the paths reach exactly the states that a real actor can reach', () => {
+it('the search checks exactly the states that a real actor can reach', () => {
   const target = fc.constantFrom('a', 'b', 'c', 'd');
   const transition = fc.record({ target, reenter: fc.boolean() });
   const state = fc.record({
@@ -101,10 +109,9 @@ it('the paths reach exactly the states that a real actor can reach', () => {
   });
   const property = fc.property(region, region, (left, right) => {
     const machine: AnyStateMachine = createMachine({ type: 'parallel', states: { left, right } });
-    const found = pathsOf({ machine, all: true }).paths.map(
-      ({ state: { value } }) => value.left + value.right,
-    );
-    expect(new Set(['aa', ...found])).toEqual(exploreRealActor(machine));
+    const found = new Set<string>();
+    pathsOf({ machine, invariants: { note: ({ value }) => found.add(value.left + value.right).size > 0 } });
+    expect(found).toEqual(exploreRealActor(machine));
   });
   fc.assert(property, { numRuns: 60 * MORE });
 });

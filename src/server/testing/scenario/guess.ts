@@ -1,12 +1,13 @@
 import type { AnyEventObject } from 'xstate';
 import { fromJson } from '../../../../machines/json.ts';
 import type { Exported } from '../../../runtime/introspection/machines.ts';
-import { type Examples, inferExamples } from '../../../testing/paths/examples.ts';
 import { endOfInvocation } from '../../actors/executor/attempts.ts';
 import { listEventTypes, listMachines } from '../../actors/model/actor-types.ts';
 import { listInvocations, nameOf, parseDetails, parseValue } from '../../actors/model/record.ts';
 import { type Cause, step } from '../../actors/step/step.ts';
 import type { ActorRow } from '../../wire/actor-changes.ts';
+import { type Bug, findBugs } from './bugs.ts';
+import { type Examples, inferExamples } from './examples.ts';
 import { Scenario } from './scenario.ts';
 import { failsWithAnyData, listUnseenStates, nodesIn, pathsOf, STILL } from './world.ts';
 
@@ -14,6 +15,8 @@ import { failsWithAnyData, listUnseenStates, nodesIn, pathsOf, STILL } from './w
 const CONTEXTS = 20;
 const MAX_STATES = 1000;
 const EXAMPLES_PER_EVENT = 2;
+/** The number of client events in a check, unless a known bug needs more. */
+const MAX_EVENTS = 4;
 
 /** What a walk through one machine has found. */
 type Walk = {
@@ -23,14 +26,17 @@ type Walk = {
   /** The first error of each event that has thrown in every try. */
   readonly failures: readonly string[];
   readonly hasMoved: boolean;
+  /** The bugs of the machine that have also occurred in a durable actor. */
+  readonly bugs: readonly Bug[];
 };
 
-/** A scenario for machines that have none, with the examples that `pathsOf` would propose. */
+/** A scenario for machines that have none, with examples that are inferred from the data that they read. */
 export function guessScenario(machines: readonly Exported[]): Scenario {
   const guesses = machines.map(guessExamples);
   const inputs = new Map<string, unknown>();
   const createScenario = (walks: readonly Walk[] = []) => {
     const failures = walks.flatMap((one) => one.failures);
+    const bugs = walks.flatMap((one) => one.bugs);
     return new Scenario(
       {
         actors: Object.fromEntries(
@@ -39,12 +45,13 @@ export function guessScenario(machines: readonly Exported[]): Scenario {
         events: Object.fromEntries(
           guesses.flatMap(({ name, events }) => (events.length === 0 ? [] : [[name, events]])),
         ),
-        maxEvents: 4,
+        maxEvents: Math.max(MAX_EVENTS, ...bugs.map(({ events }) => events)),
       },
       {
         outputs: Object.assign({}, ...guesses.map(({ outputs }) => outputs)),
         errors: Object.assign({}, ...guesses.map(({ errors }) => errors)),
         failures,
+        bugs: bugs.map(({ message }) => message),
         unreached: walks.flatMap((one) => one.unreached),
         alwaysThrows: failures.length > 0 && !walks.some(({ hasMoved }) => hasMoved),
       },
@@ -52,7 +59,8 @@ export function guessScenario(machines: readonly Exported[]): Scenario {
   };
   const plain = createScenario();
   const walks = guesses.map(({ name, events, inputs: [input] }) => {
-    const without = walk(plain, name, events);
+    const bugs = findBugs(machines.find((one) => one.name === name)!.machine, name);
+    const without = walk(plain, name, events, bugs);
     // A cluster gives `{ id }` to an actor that an event creates. If all events throw then, the user must hear of it.
     const needsInput =
       without.reached === 0 ||
@@ -60,7 +68,7 @@ export function guessScenario(machines: readonly Exported[]): Scenario {
         (plain.types.get(name)!.isExplicit || without.hasMoved || events.length === 0));
     if (!needsInput || input === undefined) return without;
     inputs.set(name, input?.constructor === Object ? { ...input, id: name } : input);
-    const withInput = walk(createScenario(), name, events);
+    const withInput = walk(createScenario(), name, events, bugs);
     if (withInput.reached - withInput.failures.length > without.reached - without.failures.length)
       return withInput;
     inputs.delete(name);
@@ -71,7 +79,7 @@ export function guessScenario(machines: readonly Exported[]): Scenario {
 
 /** The examples of a machine as JSON, with at least one for each event that a client can send. */
 function guessExamples({ name, machine }: Exported): Examples & { readonly name: string } {
-  const inferred = inferExamples({ machine }, listMachines(machine).slice(1), EXAMPLES_PER_EVENT);
+  const inferred = inferExamples(machine, listMachines(machine).slice(1), EXAMPLES_PER_EVENT);
   const examples: Examples = fromJson(JSON.stringify(inferred));
   const events = machine.events
     .filter((type) => !type.startsWith('xstate.') && !type.includes('*'))
@@ -84,7 +92,12 @@ function guessExamples({ name, machine }: Exported): Examples & { readonly name:
 }
 
 /** Tries the examples on one durable actor. */
-function walk(scenario: Scenario, type: string, events: readonly AnyEventObject[]): Walk {
+function walk(
+  scenario: Scenario,
+  type: string,
+  events: readonly AnyEventObject[],
+  suspected: readonly Bug[],
+): Walk {
   const { types } = scenario;
   const { machine } = types.get(type)!;
   const name = nameOf(type, type);
@@ -92,11 +105,15 @@ function walk(scenario: Scenario, type: string, events: readonly AnyEventObject[
   const visits = new Map<string, number>();
   /** Null once a try has not thrown. */
   const failures = new Map<string, string | null>();
+  const bugs = new Set<Bug>();
   const take = (before: ActorRow | null, cause: Cause, what: string): void => {
     const result = step(types, name, before, cause, STILL);
     const { failure } = result;
-    // The tools report this themselves.
-    if (failure !== undefined && before !== null && failsWithAnyData(failure.text)) return;
+    const bug = suspected.find(({ message }) => failure?.text.includes(message));
+    if (bug !== undefined) bugs.add(bug);
+    // The tools report these themselves.
+    if (failure !== undefined && before !== null && (bug !== undefined || failsWithAnyData(failure.text)))
+      return;
     if (failure === undefined || !failures.has(what)) failures.set(what, failure?.text ?? null);
     if (failure !== undefined || result.kind !== 'stepped') return;
     const { row } = result;
@@ -132,5 +149,6 @@ function walk(scenario: Scenario, type: string, events: readonly AnyEventObject[
     unreached: listUnseenStates(types.get(type)!, seen),
     failures: [...failures.values()].filter((text) => text !== null),
     hasMoved: rows.length > 1,
+    bugs: [...bugs],
   };
 }

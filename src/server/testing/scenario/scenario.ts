@@ -3,13 +3,13 @@ import type { Claim } from '../../../maelstrom/protocol/properties.ts';
 import { type Exported, isNamed } from '../../../runtime/introspection/machines.ts';
 import { LAST_BUILD } from '../../../testing/faults/deploy.ts';
 import { createFailure, findExamples } from '../../../testing/paths/events.ts';
-import type { Examples } from '../../../testing/paths/examples.ts';
 import { inWords, refuseUnknownOptions, UsageError } from '../../../util/usage.ts';
 import { ActorTypes, listMachines, listStates } from '../../actors/model/actor-types.ts';
 import type { Environment, InvocationResult } from '../../actors/model/environment.ts';
 import { type ChildRecord, nameOf } from '../../actors/model/record.ts';
 import { INLINE_INVOKE } from '../../actors/model/xstate-internals.ts';
 import { createSimulatedEnvironment } from './environment.ts';
+import type { Examples } from './examples.ts';
 
 /**
  * An actor in a scenario: a machine, optionally with an input and with a fixed id that other machines refer to.
@@ -74,6 +74,8 @@ const OPTIONS = ['actors', 'events', 'results', 'maxEvents', 'properties', 'runs
 export type Guess = Pick<Examples, 'outputs' | 'errors'> & {
   /** The errors of the events that have thrown with every guess. */
   readonly failures: readonly string[];
+  /** The messages of the errors that the machines throw without reading any guessed data. */
+  readonly bugs: readonly string[];
   /** The states to which no guess has led, such as `order in state paid`. */
   readonly unreached: readonly string[];
   /** No step but the creation succeeds. */

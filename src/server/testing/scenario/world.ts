@@ -54,7 +54,8 @@ export function failsWithAnyData(failure: string): boolean {
 /** Whether a failure is a finding. Guessed events may be nonsense. */
 export function isFinding({ guess }: Scenario, failure: string | undefined): failure is string {
   if (failure === undefined || failure.endsWith('deploy the later code')) return false;
-  return guess === null || guess.alwaysThrows || failsWithAnyData(failure);
+  if (guess === null || guess.alwaysThrows || failsWithAnyData(failure)) return true;
+  return guess.bugs.some((message) => failure.includes(message));
 }
 
 /** The failure of a step, with a hint if a default of the scenario may have caused it. */

@@ -1,5 +1,14 @@
 import { describe, expect, it } from 'vitest';
-import { type AnyStateMachine, assign, createMachine, fromPromise, sendTo, setup } from 'xstate';
+import {
+  type AnyEventObject,
+  type AnyMachineSnapshot,
+  type AnyStateMachine,
+  assign,
+  createMachine,
+  fromPromise,
+  sendTo,
+  setup,
+} from 'xstate';
 import { order } from '../../../../examples/order/order.ts';
 import { always, check, eventually, replay, scenario } from '../../../../src/main/testing.ts';
 import { guessScenario } from '../../../../src/server/testing/scenario/guess.ts';
@@ -197,11 +206,46 @@ it('without a scenario, different paths to one state count as one state', () => 
 
 it('reports it if every guessed event throws', () => {
   const guard = ({ context }: { context: { who: { score: number } } }) => context.who.score > 5;
+  const context = ({ input }: { input: object }) => ({ ...input });
   const guessed = guessScenario([
-    { name: 'loan', machine: createMachine({ on: { GO: { guard, actions() {} } as never } }) },
+    { name: 'loan', machine: createMachine({ context, on: { GO: { guard, actions() {} } } } as never) },
   ]);
   const text = expect.stringMatching(/loan loan fails on GO: .*reading 'score'/);
   expect([guessed.guess?.failures, check(modelOf(guessed)).property]).toEqual([[text], text]);
+});
+
+it.each([
+  ['without guessed data', 1, () => null, 'violated'],
+  ['after more events than a check usually sends', 6, () => null, 'violated'],
+  [
+    'on guessed data',
+    1,
+    ({ event }: { event: AnyEventObject }) => (event.to.includes('@') ? 'a' : null),
+    'holds',
+  ],
+])('without a scenario, judges a step that throws %s', (_, needed, address, verdict) => {
+  const machine = createMachine({
+    context: ({ input }) => ({ id: Object(input).id, tries: 0, address: 'a' }),
+    initial: 'editing',
+    states: {
+      editing: {
+        on: {
+          TRY: {
+            actions: assign({
+              address,
+              tries: ({ context }: AnyMachineSnapshot) => context.tries + 1,
+            } as never),
+          },
+        },
+        always: { guard: ({ context }) => context.tries === needed, target: 'ended' },
+        after: { 5: 'idle' },
+      },
+      idle: {},
+      ended: { type: 'final' },
+    },
+    output: ({ context }) => context.address.toUpperCase(),
+  });
+  expect(check(modelOf(guessScenario([{ name: 'mail', machine }]))).verdict).toBe(verdict);
 });
 
 it('guesses the input of a machine that no event can create', () => {

@@ -186,6 +186,7 @@ it('no invocation outlives a child machine that fails', () => {
     outputs: {},
     errors: {},
     failures: [],
+    bugs: [],
     unreached: [],
     alwaysThrows: false,
   });
@@ -205,6 +206,7 @@ it('random machines with children pass under every fault', () => {
       outputs: {},
       errors: {},
       failures: [],
+      bugs: [],
       unreached: [],
       alwaysThrows: false,
     });

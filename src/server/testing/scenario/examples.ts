@@ -1,16 +1,13 @@
 import { type AnyEventObject, type AnyMachineSnapshot, type AnyStateMachine, pathToStateValue } from 'xstate';
-import { withoutConsole } from '../../host/virtual-globals.ts';
-import { eventsIn, findExamples, listChildren } from './events.ts';
-import type { PartialModel } from './model.ts';
-import { type NamedTransition, statesOf, transitionsOf, typeName } from './names.ts';
-import { endedChildOf, pendingOf, withPending } from './pending.ts';
+import { withoutConsole } from '../../../host/virtual-globals.ts';
+import { eventsIn, listChildren } from '../../../testing/paths/events.ts';
+import { listUnimplemented, type NamedTransition, statesOf } from '../../../testing/paths/names.ts';
+import { endedChildOf, pendingOf, withPending } from '../../../testing/paths/pending.ts';
+import { createRecorder } from '../../../testing/paths/recorder.ts';
+import { FieldValues } from '../../../testing/paths/serialize.ts';
 import { Placeholder } from './placeholder.ts';
-import { createRecorder } from './recorder.ts';
-import { FieldValues } from './serialize.ts';
 
-type AnyModel = PartialModel<AnyStateMachine>;
-
-/** Examples of the data that a machine reads, in the form of the options of `pathsOf`. */
+/** Examples of the data that a machine reads. */
 export type Examples = {
   readonly inputs: readonly unknown[];
   readonly events: readonly AnyEventObject[];
@@ -28,30 +25,30 @@ const MAX_CHARACTERS = 2_000_000;
 const MAX_STRINGS = 4;
 
 /**
- * Infers the examples that a model lacks. Types do not exist at run time, so this steps the machine with placeholders,
+ * Infers examples of the data that a machine reads. Types do not exist at run time, so this steps the machine with placeholders,
  * and notes what it reads from them, also in later steps through its context.
  *
  * @param children machines that may get the same events, and whose invocations need examples, too
  * @param count the number of examples for each event. There are more if the machine compares a field with more strings
  */
 export function inferExamples(
-  model: AnyModel,
-  children: readonly AnyStateMachine[] = [],
-  count = 1,
+  machine: AnyStateMachine,
+  children: readonly AnyStateMachine[],
+  count: number,
 ): Examples {
   const input = new Placeholder();
   const placeholders: Placeholders = { events: new Map(), outputs: new Map(), errors: new Map() };
   withoutConsole(() => {
-    probe(model, input, placeholders);
-    for (const machine of children) probe({ machine }, new Placeholder(), placeholders);
+    probe(machine, input, placeholders);
+    for (const child of children) probe(child, new Placeholder(), placeholders);
   });
-  const source = sourceOf([model.machine, ...children]);
+  const source = sourceOf([machine, ...children]);
 
   function examplesOf(placeholder: Placeholder): unknown[] {
     const examples: unknown[] = [];
     for (let index = 0, needed = count; index < needed; index += 1) {
       const choose = (field: string) => {
-        const strings = listComparedStrings(source, field, model.machine.events);
+        const strings = listComparedStrings(source, field, machine.events);
         needed = Math.max(needed, strings.length + 1);
         return strings.length === 0 ? (index % count) + 1 : (strings[index] ?? 'other');
       };
@@ -85,12 +82,12 @@ export function inferExamples(
 }
 
 /** Visits as much of a chart as it can. A placeholder does not satisfy every guard, so each is also forced both ways. */
-function probe(model: AnyModel, input: Placeholder, placeholders: Placeholders): void {
+function probe(machine: AnyStateMachine, input: Placeholder, placeholders: Placeholders): void {
   const tried = new Set<string>();
   let forced = new Map<NamedTransition, boolean>();
   let evaluated: (readonly [NamedTransition, boolean])[] = [];
   let microsteps = 0;
-  const recorder = createRecorder(prepareForProbe(model.machine), {
+  const recorder = createRecorder(prepareForProbe(machine), {
     onMicrostep(taken) {
       microsteps += 1;
       for (const { name } of taken) tried.add(name);
@@ -139,14 +136,13 @@ function probe(model: AnyModel, input: Placeholder, placeholders: Placeholders):
       if (microsteps > MAX_MICROSTEPS && !isNovel) continue;
       context = state.context;
       for (const node of state._nodes) visited.add(node);
-      for (const event of listEventsSafely(model, state))
-        take(() => recorder.step(state, withPlaceholders(model, state, event, placeholders)));
+      for (const event of eventsIn({ machine }, state))
+        take(() => recorder.step(state, withPlaceholders(state, event, placeholders)));
     }
     queue.length = 0;
   }
 
-  for (const one of model.inputs ?? [input.value])
-    explore(() => ({ snapshot: withSpreadInput(recorder.start(one).snapshot, input, model.machine) }));
+  explore(() => ({ snapshot: withSpreadInput(recorder.start(input.value).snapshot, input, machine) }));
   // A step that throws may hide the states behind it.
   for (const node of statesOf(recorder.machine.root)) {
     if (visited.has(node) || node.type !== 'atomic') continue;
@@ -172,21 +168,15 @@ function prepareForProbe(machine: AnyStateMachine): AnyStateMachine {
       ? (...args: unknown[]) => Number(Reflect.apply(delay, undefined, args))
       : delay,
   ]);
-  return machine.provide(stubsFor(machine)).provide({ delays: Object.fromEntries(delays) });
+  const lacking = listUnimplemented(machine);
+  return machine.provide({
+    guards: Object.fromEntries(lacking.guards.map((name) => [name, () => true])),
+    delays: Object.fromEntries([...delays, ...lacking.delays.map((name) => [name, 1000])]),
+  });
 }
 
-/** A function in `events` need not expect a state that only a forced guard reaches. */
-function listEventsSafely(model: AnyModel, state: AnyMachineSnapshot): readonly AnyEventObject[] {
-  try {
-    return eventsIn(model, state);
-  } catch {
-    return [];
-  }
-}
-
-/** The event with placeholders for its data, unless the model has given it. */
+/** The event with placeholders for its data. */
 function withPlaceholders(
-  model: AnyModel,
   state: AnyMachineSnapshot,
   event: AnyEventObject,
   placeholders: Placeholders,
@@ -196,32 +186,10 @@ function withPlaceholders(
     if (!placeholders[option].has(name)) placeholders[option].set(name, new Placeholder());
     return placeholders[option].get(name)!.extend(known);
   };
-  const { events = [] } = model;
-  if (typeof events !== 'function' && events.includes(event)) return event;
   const id = endedChildOf(type);
-  if (id === undefined)
-    return typeof events === 'function' || type.startsWith('xstate.') ? event : extend('events', type, event);
-  const child = listChildren(state).find((one) => one.id === id) ?? { id, name: id };
-  const option = type.startsWith('xstate.done.') ? 'outputs' : 'errors';
-  return findExamples(model[option], child) ? event : extend(option, child.name, { type, actorId: id });
-}
-
-/** Implementations for the guards and delays that a machine names, but lacks. Applications often `provide` them later. */
-export function stubsFor({ root, implementations }: AnyStateMachine) {
-  const namesIn = (guard: unknown): (string | null)[] => [
-    typeName(guard),
-    ...(Object(guard).guards ?? []).flatMap(namesIn),
-  ];
-  const guards = transitionsOf(root).flatMap(({ transition }) => namesIn(transition.guard));
-  const delays = statesOf(root).flatMap(({ after }) => after.map(({ delay }) => delay));
-  const stub = <T>(names: readonly unknown[], existing: object, value: T): { [name: string]: T } =>
-    Object.fromEntries(
-      names.filter((name) => typeof name === 'string' && !(name in existing)).map((name) => [name, value]),
-    );
-  return {
-    guards: stub(guards, implementations.guards, () => true),
-    delays: stub(delays, implementations.delays, 1000),
-  };
+  if (id === undefined) return type.startsWith('xstate.') ? event : extend('events', type, event);
+  const { name } = listChildren(state).find((one) => one.id === id) ?? { name: id };
+  return extend(type.startsWith('xstate.done.') ? 'outputs' : 'errors', name, { type, actorId: id });
 }
 
 /** The source text of the functions in machines. */

@@ -1,0 +1,89 @@
+import type { AnyStateMachine } from 'xstate';
+import { chartModelOf, createChartRunner } from './chart-runner.ts';
+import { type FoundPath, hasExactTimes, nameOf, toPath } from './found-path.ts';
+import { listGoals } from './goals.ts';
+import type { PartialModel } from './model.ts';
+import { createMachineRunner, isOpen } from './runner.ts';
+import { type PathEnd, Search } from './search.ts';
+import type { Visit } from './visit.ts';
+
+type AnyModel = PartialModel<AnyStateMachine>;
+
+/** The search of the real machine, and that of its chart for what is left. */
+export type Exploration = {
+  readonly real: Search;
+  /** Null if the real machine has left nothing, or the model chooses its own events. */
+  readonly chart: Search | null;
+  /** The context fields that a step changes in place. If there are any, the real search is void. */
+  readonly mutated: readonly string[];
+  /** Whether the real search has found every state that the examples allow, and has lacked none. */
+  readonly isComplete: boolean;
+};
+
+export function explore(model: AnyModel): Exploration {
+  const real = searchMachine(model);
+  const mutated = real.findMutatedFields();
+  const isComplete = !real.isCutOff && real.missing.size === 0 && mutated.length === 0;
+  const searched = { real, chart: null, mutated, isComplete };
+  const open = listGoals(model.machine).filter((goal) => isLeftOver(searched, goal));
+  const needsEveryStep = model.all === true && !isComplete;
+  if (!isOpen(model) || (open.length === 0 && !needsEveryStep)) return searched;
+  const chartModel = { ...chartModelOf(model), all: needsEveryStep };
+  const chart = new Search(chartModel, createChartRunner(chartModel), needsEveryStep ? null : open);
+  return { ...searched, chart };
+}
+
+/**
+ * Whether a goal is worth an abstract path. After a complete search, other results of guards and other combinations of
+ * states are known to be impossible, so only transitions count.
+ */
+function isLeftOver({ real, mutated, isComplete }: Exploration, goal: string): boolean {
+  return mutated.length > 0 || (!real.goals.includes(goal) && (!isComplete || goal.startsWith('take ')));
+}
+
+/** Merged states must not hide a broken invariant that an exact search would find before it is cut off. */
+function searchMachine(model: AnyModel): Search {
+  const merged = new Search(model, createMachineRunner(model));
+  const { maxValues, ...unbounded } = model;
+  if (!model.invariants || !maxValues || merged.failures.size > 0) return merged;
+  const exact = new Search(unbounded, createMachineRunner(unbounded));
+  for (const [key, failure] of exact.failures) merged.failures.set(key, failure);
+  for (const [data, move] of exact.missing) merged.missing.set(data, move);
+  return merged;
+}
+
+/** The real paths, and then an abstract one for each goal that they miss. */
+export function listPaths(exploration: Exploration): FoundPath<AnyStateMachine>[] {
+  const { real, chart, mutated } = exploration;
+  const visits = mutated.length > 0 ? [] : selectRealPaths(real);
+  const realPaths = visits.map((visit) => toPath(real.model, visit, 'machine'));
+  if (chart === null) return realPaths;
+  const ends = chart.paths
+    .filter((end) => end.goals.some((goal) => isLeftOver(exploration, goal)) && isPossible(end))
+    .map(({ visit }) => visit);
+  if (realPaths.length + ends.length === 0) ends.push(...chart.visits.slice(0, 1));
+  return [...realPaths, ...ends.map((visit) => toPath(chart.model, visit, 'chart'))];
+}
+
+/** The paths of a search, ordered by input. Each input that starts the machine has at least one. */
+function selectRealPaths({ model, paths, visits, isCutOff, farthest: ends }: Search): Visit[] {
+  return visits
+    .filter(({ via }) => via === null)
+    .flatMap((start) => {
+      const own = paths
+        .filter((end) => end.visit.input === start.input && isPossible(end))
+        .map(({ visit }) => visit);
+      const last = ends[start.input]!;
+      const farthest = isCutOff || !hasExactTimes(last) ? start : last;
+      const name = nameOf(model, farthest);
+      const isFarthest = (one: Visit) => one.depth === farthest.depth && nameOf(model, one) === name;
+      const isIncluded =
+        own.some(({ via }) => via === farthest.via || farthest === start) || own.some(isFarthest);
+      return isIncluded ? own : [...own, farthest];
+    });
+}
+
+/** A running timer may always fire before a cancelled one would be due. */
+function isPossible({ visit }: PathEnd): boolean {
+  return !visit.via?.isLate || hasExactTimes(visit);
+}

@@ -1,0 +1,83 @@
+import type { AnyMachineSnapshot } from 'xstate';
+import { pendingOf } from './pending.ts';
+import type { Visit } from './visit.ts';
+
+/**
+ * Chooses the time of each step of a path, so that its timers fire in its order. The conditions are difference
+ * constraints, and their earliest solution comes from the Bellman-Ford algorithm (Cormen et al., "Introduction to
+ * Algorithms", 3rd edition, section 24.4).
+ */
+
+export type Schedule = {
+  /** The time of each step since the start. */
+  readonly timesMs: readonly number[];
+  /** False if no times give this order. Each timer then still fires after its whole delay. */
+  readonly isExact: boolean;
+};
+
+/** The step `later` comes at least `gapMs` after the step `earlier`. */
+type Constraint = { readonly earlier: number; readonly later: number; readonly gapMs: number };
+
+type StartedTimer = { readonly step: number; readonly delayMs: number };
+
+export function listRunningTimers(state: AnyMachineSnapshot): string[] {
+  return state.status === 'active' ? pendingOf(state).timers.running.map(({ id }) => id) : [];
+}
+
+/** @param visits the start of a path, and its steps */
+export function schedule(visits: readonly Visit[]): Schedule {
+  const constraints = listConstraints(visits);
+  const relax = (timesMs: number[], { earlier, later, gapMs }: Constraint) => {
+    const isBroken = timesMs[later]! < timesMs[earlier]! + gapMs;
+    if (isBroken) timesMs[later] = timesMs[earlier]! + gapMs;
+    return isBroken;
+  };
+  const timesMs = visits.map(() => 0);
+  // A solution never needs to postpone the start.
+  for (let round = 0; round <= visits.length && timesMs[0] === 0; round += 1)
+    if (constraints.filter((one) => relax(timesMs, one)).length === 0) return { timesMs, isExact: true };
+  timesMs.fill(0);
+  for (const one of constraints) if (one.earlier < one.later) relax(timesMs, one);
+  return { timesMs, isExact: false };
+}
+
+function listConstraints(visits: readonly Visit[]): Constraint[] {
+  const constraints: Constraint[] = [];
+  /** In the order of their starts, in which a clock fires those of one millisecond. */
+  let running = new Map<string, StartedTimer>();
+  let previous = running;
+  for (const [step, { via, state }] of visits.entries()) {
+    const precede = (timer: StartedTimer, marginMs: number) =>
+      constraints.push({ earlier: step, later: timer.step, gapMs: marginMs - timer.delayMs });
+    const fired = (via?.isLate ? previous : running).get(via?.event.type ?? '');
+    if (step > 0) constraints.push({ earlier: step - 1, later: step, gapMs: 0 });
+    if (fired !== undefined) {
+      constraints.push({ earlier: fired.step, later: step, gapMs: fired.delayMs });
+      precede(fired, 0);
+    }
+    let isOlder = true;
+    for (const timer of running.values()) {
+      isOlder &&= timer !== fired;
+      // A timer without a delay fires only when the clock advances.
+      precede(timer, (fired === undefined ? timer.delayMs > 0 : isOlder) ? 1 : 0);
+    }
+    if (via?.isLate) continue;
+    previous = running;
+    running = advance(running, state, step);
+    const next = visits[step + 1]?.via;
+    const endsTick = fired !== undefined && (next?.isLate || !running.has(next?.event.type ?? ''));
+    if (endsTick) for (const timer of running.values()) precede(timer, 1);
+  }
+  return constraints;
+}
+
+/** The running timers after a step. */
+function advance(before: ReadonlyMap<string, StartedTimer>, state: AnyMachineSnapshot, step: number) {
+  const timers = new Map(before);
+  for (const { id, delayMs } of pendingOf(state).startedTimers) {
+    timers.delete(id);
+    timers.set(id, { step, delayMs });
+  }
+  const ids = listRunningTimers(state);
+  return new Map([...timers].filter(([id]) => ids.includes(id)));
+}

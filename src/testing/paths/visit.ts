@@ -1,0 +1,40 @@
+import type { AnyEventObject, AnyMachineSnapshot } from 'xstate';
+import type { Child } from './events.ts';
+import type { Assumption } from './runner.ts';
+
+/** The last step of a path. Paths share their beginnings, or a long chain of states would take quadratic memory. */
+export type Move = {
+  /** The index of the input. */
+  readonly input: number;
+  readonly depth: number;
+  /** Null for the start. */
+  readonly via: {
+    readonly from: Visit;
+    readonly event: AnyEventObject;
+    readonly possible: readonly AnyEventObject[];
+    /** Whether the event is that of an abandoned promise or a cancelled timer, and never reaches the machine. */
+    readonly isLate?: true;
+  } | null;
+};
+
+/** A step with its result. */
+export type Visit = Move & {
+  readonly state: AnyMachineSnapshot;
+  /** The missing data that the path has read so far. */
+  readonly missing: readonly string[];
+  readonly assumes: readonly Assumption[];
+  /** With `all`, the promises that the path has abandoned most recently. */
+  readonly abandoned: readonly Child[];
+  /**
+   * A clock fires all timers of one millisecond together. Between two of them, a path is `mid-tick`, and must not end.
+   * If another event arrives there, the path is `undrivable`: it is checked, but no test can take it.
+   */
+  readonly timing: 'settled' | 'mid-tick' | 'undrivable';
+};
+
+/** The steps of a path in order, beginning with its start. */
+export function listMoves<Last extends Move>(last: Last): (Last | Visit)[] {
+  const moves: (Last | Visit)[] = [last];
+  for (let { via } = last; via !== null; via = via.from.via) moves.push(via.from);
+  return moves.reverse();
+}
