@@ -4,6 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { afterEach, beforeEach, expect, it } from 'vitest';
+import { findBrowser, NO_BROWSER } from '../support/browser.ts';
 import { SOAK } from '../support/more.ts';
 
 const ROOT = fileURLToPath(new URL('../..', import.meta.url));
@@ -22,17 +23,18 @@ beforeEach(() => {
   project = mkdtempSync(join(tmpdir(), 'recipes-'));
   for (const folder of ['src', 'docs', 'node_modules']) mkdirSync(join(project, folder));
   symlinkSync(ROOT, join(project, 'node_modules/actorum'));
-  for (const name of ['xstate', 'vitest']) {
+  for (const name of ['xstate', 'vitest', 'vite', 'playwright-core']) {
     symlinkSync(join(ROOT, 'node_modules', name), join(project, 'node_modules', name));
   }
   cpSync(join(ROOT, 'examples/checkout.ts'), join(project, 'src/checkout.ts'));
+  cpSync(join(ROOT, 'examples/checkout-page'), join(project, 'src/checkout-page'), { recursive: true });
   cpSync(join(ROOT, 'docs/checkout.svg'), join(project, 'docs/checkout.svg'));
 });
 afterEach(() => rmSync(project, { recursive: true }));
 
 function runVitest(...args: readonly string[]) {
   const vitest = join(ROOT, 'node_modules/vitest/vitest.mjs');
-  const env = { ...process.env, CI: 'true', NO_COLOR: '1' };
+  const env = { ...process.env, CI: 'true', NO_COLOR: '1', CHROMIUM: findBrowser() ?? '' };
   const ran = spawnSync(process.execPath, [vitest, 'run', '--testTimeout=100000', ...args], {
     cwd: project,
     env,
@@ -42,8 +44,8 @@ function runVitest(...args: readonly string[]) {
 }
 
 /** Changes the machine, as a developer who forgets the diagram and the tests. */
-function changeMachine(from: string, to: string): void {
-  const file = join(project, 'src/checkout.ts');
+function changeMachine(from: string, to: string, name = 'checkout.ts'): void {
+  const file = join(project, 'src', name);
   const text = readFileSync(file, 'utf8');
   expect(text).toContain(from);
   writeFileSync(file, text.replace(from, to));
@@ -84,13 +86,19 @@ it.runIf(SOAK)('the tests of a lab pass our Raft, and fail the skeleton and thre
   );
 });
 
-it.runIf(SOAK)('the generated tests pass, and name the path on which a changed machine fails', () => {
+it.runIf(SOAK)('the generated tests pass, and name the path on which a changed form fails', () => {
   const [recipe] = recipesIn('test-your-machines.md');
   writeFileSync(join(project, 'src/paths.test.ts'), String(recipe));
   expect(runVitest()).toMatchObject({ status: 0, output: expect.stringMatching(/\b[89] passed/) });
-  changeMachine('context.attempts < 3', 'context.attempts < 4');
+  changeMachine('MAX_ATTEMPTS = 3', 'MAX_ATTEMPTS = 4', 'checkout-page/checkout-form.ts');
   const failure = expect.stringContaining('pay, error, after 2 s, error, after 2 s, error, after 2 s');
   expect(runVitest()).toMatchObject({ status: 1, output: failure });
+});
+
+it.runIf(SOAK)('the generated tests of the page pass', ({ skip }) => {
+  skip(findBrowser() === null, NO_BROWSER);
+  writeFileSync(join(project, 'src/page.test.ts'), recipesIn('test-your-machines.md')[1]!);
+  expect(runVitest()).toMatchObject({ status: 0, output: expect.stringMatching(/Tests +\d\d passed/) });
 });
 
 it.runIf(SOAK)(
