@@ -30,7 +30,7 @@ const listBlocks = (language: string) =>
 
 /** The rows of the table of requirements. */
 const REQUIREMENTS = Array.from(
-  README.matchAll(/^\| (.+) \| `(npx .+)` \| \[.+\]\((.+)\) \|$/gm),
+  README.matchAll(/^\| (.+) \| `(npx .+)` \| `(.+)` \|$/gm),
   ([, requirement = '', command = '', test = '']) => ({ requirement, command, test }),
 );
 
