@@ -1,11 +1,11 @@
 import { existsSync, realpathSync, statSync } from 'node:fs';
 import { createRequire } from 'node:module';
-import { dirname, extname, isAbsolute, relative, resolve } from 'node:path';
+import { dirname, extname, isAbsolute, join, relative, resolve } from 'node:path';
 import { setTimeout } from 'node:timers/promises';
-import { pathToFileURL } from 'node:url';
+import { fileURLToPath, pathToFileURL } from 'node:url';
 import { MODULE_MACHINES, watchMachines } from '../runtime/introspection/machines.ts';
 import { isUsageError, UsageError } from '../util/usage.ts';
-import { partOfPackage } from './package.ts';
+import { packageRoot, partOfPackage } from './package.ts';
 
 /** The exports of a module by name. */
 export type Exports = Readonly<Record<string, unknown>>;
@@ -15,6 +15,16 @@ const MODULE_EXTENSIONS = ['.ts', '.mts', '.cts', '.tsx', '.js', '.mjs', '.cjs',
 /** The codes with which Node.js refuses imports that a bundler accepts. */
 const NEEDS_BUNDLER =
   /MODULE_NOT_FOUND|UNKNOWN_FILE_EXTENSION|UNSUPPORTED_(DIR_IMPORT|TYPESCRIPT)|IMPORT_(ASSERTION|ATTRIBUTE)/;
+/** The message of an error that a missing global of browsers causes. Node.js 25 has an empty `localStorage`. */
+const NEEDS_BROWSER = new RegExp(
+  `^(${[
+    'window|self|document|navigator|location|history|screen|(local|session)Storage|indexedDB|customElements',
+    'matchMedia|getComputedStyle|requestAnimationFrame|addEventListener|alert|(HTML\\w*|SVG\\w*)?Element',
+    'Image|Audio|AudioContext|Worker|XMLHttpRequest|DOMParser|FileReader|(Mutation|Resize|Intersection)Observer',
+  ].join('|')}) is not defined|^localStorage\\.\\w+ is not a function`,
+);
+/** XState needs several frames for each level of a chart, so V8's default of ten ends before the user's file. */
+const STACK_FRAMES = 100;
 
 /** Whether an argument of a command looks like a path, and not like a name: `./raft`, `raft.ts`. */
 export function isPath(argument: string): boolean {
@@ -43,6 +53,8 @@ export async function loadModule(path: string): Promise<Exports> {
   const ignore = (error: unknown) =>
     void process.stderr.write(`${path} fails after it was loaded, which is ignored: ${reasonOf(error)}\n`);
   process.on('uncaughtException', ignore);
+  const { stackTraceLimit } = Error;
+  Error.stackTraceLimit = STACK_FRAMES;
   try {
     const exported = exportsOf(await importFile(realpathSync(file)));
     await setTimeout(1);
@@ -51,6 +63,8 @@ export async function loadModule(path: string): Promise<Exports> {
     throw explained(path, error);
   } finally {
     process.off('uncaughtException', ignore);
+    // The module may have set a limit of its own.
+    if (Error.stackTraceLimit === STACK_FRAMES) Error.stackTraceLimit = stackTraceLimit;
   }
 }
 
@@ -118,23 +132,35 @@ function explained(path: string, error: unknown): UsageError {
       'correct the syntax',
     );
   }
-  return new UsageError(
-    `${path} cannot be loaded: ${reasonOf(error)}`,
-    error instanceof SyntaxError
-      ? 'correct the syntax'
-      : 'it must run in Node; if it needs a browser, see docs/charts.md',
-  );
+  return new UsageError(`${path} cannot be loaded: ${reasonOf(error)}`, hintFor(error, message));
 }
 
-/** The message of an error on one line, with its place in the source. */
+function hintFor(error: unknown, message: string): string {
+  if (error instanceof SyntaxError) return 'correct the syntax';
+  return NEEDS_BROWSER.test(message)
+    ? 'the module needs a browser, but must run in Node: see docs/charts.md'
+    : 'correct the module';
+}
+
+/** The message of an error on one line, with the innermost place of its stack that is in the user's own code. */
 function reasonOf(error: unknown): string {
-  const { message, stack = '' } = error instanceof Error ? error : new Error(String(error));
+  const { message, stack = '' } = error instanceof Error ? error : { message: String(error) };
   const text = message.replace(/\s+/g, ' ').trim();
-  // The stack of a failed link has only the loader's own files.
+  // The stack of a failed link has only the callers of the loader.
   if (text.includes('does not provide an export named')) return text;
-  const place = /\((?:file:\/\/)?(\/[^()]+:\d+:\d+)\)|at (?:file:\/\/)?(\/.+:\d+:\d+)$/m.exec(stack);
-  const at = place?.[1] ?? place?.[2];
-  return at === undefined || text.includes(at) ? text : `${text} (${near(at)})`;
+  const frames = stack.matchAll(/^\s+at (?:async )?(?:.*? \()?((?:file:\/\/|\/|\w:\\).*)(:\d+:\d+)\)?$/gm);
+  for (const [, location = '', position] of frames) {
+    const file = location.startsWith('file:') ? fileURLToPath(location) : location;
+    if (isUsersFile(file))
+      return text.includes(file + position) ? text : `${text} (${near(file)}${position})`;
+  }
+  return text;
+}
+
+/** Whether a file belongs neither to an installed package nor to Actorum, which may be linked or copied. */
+function isUsersFile(file: string): boolean {
+  const isOurs = file === fileURLToPath(import.meta.url) || file.startsWith(join(packageRoot(), 'dist/'));
+  return !isOurs && !/[/\\]node_modules[/\\]/.test(file);
 }
 
 /** The path from the working directory, if the file is inside it. */
