@@ -91,7 +91,7 @@ const onDemand = {
   name: 'on-demand',
   setup: ({ onResolve }) =>
     onResolve({ filter: /./ }, ({ kind, path, resolveDir }) => {
-      if (kind !== 'dynamic-import' || /\/(node|member|solutions)\.ts$/.test(path)) return undefined;
+      if (kind !== 'dynamic-import' || /\/(node|node-storage|member|solutions)\.ts$/.test(path)) return undefined;
       if (!path.startsWith('.')) return { path, external: true };
       const source = join(resolveDir, path);
       const name = relative('src', source)

@@ -2,17 +2,28 @@ import type { ClientRequest, NodeMessage } from '../../machines/maelstrom/events
 import { emit, listen } from '../runtime/chart-actor.ts';
 import type { Ports } from '../runtime/ports.ts';
 import { ClusterIdentity, hashMembers } from './cluster-identity.ts';
-import { ConflictStoreReplica } from './gossip/conflict-store-replica.ts';
+import type { ConflictStoreReplica } from './gossip/conflict-store-replica.ts';
 import { foreignMessageNotice } from './notices.ts';
-import { RaftReplica } from './raft/raft-replica.ts';
-import { RegisterStore } from './raft/registers/register-store.ts';
-import type { StateMachine } from './raft/state-machine.ts';
+import type { RaftReplica } from './raft/raft-replica.ts';
 import type { NodeCore, NodeOptions, NodeStreams, OpenedDisk, Replica, ReplicaOptions } from './replica.ts';
 
-/** Creates the core of a node that runs one of the key-value stores. */
-export function createMember(...parts: ConstructorParameters<typeof Member>): Member {
-  return new Member(...parts);
-}
+/** What a node gives to its core. `initialMembers` has the names of the cluster's initial members. */
+export type MemberParts = [
+  id: string,
+  initialMembers: readonly string[],
+  opened: OpenedDisk,
+  ports: Omit<Ports, 'disk'>,
+  options: NodeOptions,
+  streams: NodeStreams,
+];
+
+type CreateReplica = (
+  id: string,
+  initialMembers: readonly string[],
+  ports: Ports,
+  options: ReplicaOptions,
+  streams: NodeStreams,
+) => Member['replica'];
 
 /**
  * One member of a cluster. It wraps the node's replica, adds the cluster id to outgoing peer messages, and checks the
@@ -25,20 +36,8 @@ export class Member implements NodeCore {
   /** The last node from another cluster that we warned about. Used to avoid repeating the warning. */
   #lastForeignSender: string | null = null;
 
-  /**
-   * Creates the member, with the kind of replica that `options.workload` needs.
-   * @param initialMembers the names of the cluster's initial members
-   * @param stateMachine what Raft replicates. Default: one register for each key
-   */
-  constructor(
-    id: string,
-    initialMembers: readonly string[],
-    { disk, restored, isDurable }: OpenedDisk,
-    ports: Omit<Ports, 'disk'>,
-    options: NodeOptions,
-    streams: NodeStreams,
-    stateMachine?: StateMachine,
-  ) {
+  constructor(parts: MemberParts, createReplica: CreateReplica) {
+    const [id, initialMembers, { disk, restored, isDurable }, ports, options, streams] = parts;
     const { joins, store } = options;
     const identity = new ClusterIdentity(
       restored.raft?.cluster ?? (joins === true ? null : hashMembers(initialMembers)),
@@ -53,11 +52,7 @@ export class Member implements NodeCore {
       ...(restored.raft === null ? {} : { restored: restored.raft }),
       store: isDurable ? { ...store, restored: restored.store } : store,
     };
-    const parts = [id, initialMembers, { ...ports, disk, wire }, replicaOptions, streams] as const;
-    this.replica =
-      options.workload === 'lww-kv'
-        ? new ConflictStoreReplica(...parts)
-        : new RaftReplica(...parts, stateMachine ?? new RegisterStore(streams.steps));
+    this.replica = createReplica(id, initialMembers, { ...ports, disk, wire }, replicaOptions, streams);
     this.#identity = identity;
     this.#streams = streams;
     listen(streams.applied, ({ index, entries }) => {

@@ -9,7 +9,6 @@ import { ChecksumCodec } from '../storage/records.ts';
 import { type RecoveredState, recover } from '../storage/recovery.ts';
 import { createDivergenceError, isStorageError, StorageError } from '../storage/storage-error.ts';
 import type { Superblock } from '../storage/superblock.ts';
-import { VolatileDisk } from '../storage/volatile-disk.ts';
 import { UsageError } from '../util/usage.ts';
 import { ClusterFormat } from '../wire/format.ts';
 import type { NodeOptions } from './replica.ts';
@@ -41,20 +40,6 @@ export type NodeStorage = {
 
 /** Checks a directory before anything is written to it, and throws to refuse it. */
 type ValidateSuperblock = (superblock: Superblock) => void | Promise<void>;
-
-/** Storage that is lost when the process ends. */
-export function volatileStorage(): NodeStorage {
-  return {
-    identity: null,
-    format: new ClusterFormat(),
-    space: null,
-    open(_node, _cluster, opened) {
-      const restored = { incarnation: wallMs(), raft: null, store: null };
-      opened({ disk: new VolatileDisk(), restored, isDurable: false });
-    },
-    close: () => Promise.resolve(),
-  };
-}
 
 /**
  * Opens a data directory for this process alone.

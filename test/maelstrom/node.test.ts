@@ -4,7 +4,7 @@ import type { Json } from '../../machines/json.ts';
 import type { WriteOperation } from '../../machines/operations.ts';
 import type { Workload } from '../../machines/workloads.ts';
 import { Node } from '../../src/maelstrom/node.ts';
-import { createMember } from '../../src/replica/member.ts';
+import { createMember } from '../../src/replica/create-member.ts';
 import type { NodeOptions } from '../../src/replica/replica.ts';
 import type { DiskFailure } from '../../src/runtime/ports.ts';
 import { openDisk } from '../../src/storage/durable-disk.ts';

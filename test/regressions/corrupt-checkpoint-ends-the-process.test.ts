@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import { membershipOf } from '../../machines/raft/membership.ts';
 import { Node } from '../../src/maelstrom/node.ts';
-import { createMember } from '../../src/replica/member.ts';
+import { createMember } from '../../src/replica/create-member.ts';
 import type { Disk } from '../../src/runtime/ports.ts';
 import { createCorruptionError } from '../../src/storage/storage-error.ts';
 import { DEFAULT_STORE } from '../../src/testing/simulator/host.ts';

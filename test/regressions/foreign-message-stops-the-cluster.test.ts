@@ -3,7 +3,7 @@ import { lastIndex } from '../../machines/raft/log.ts';
 import { findProtocolViolation } from '../../machines/raft/message-validation.ts';
 import { Node } from '../../src/maelstrom/node.ts';
 import { ClusterIdentity, hashMembers } from '../../src/replica/cluster-identity.ts';
-import { createMember } from '../../src/replica/member.ts';
+import { createMember } from '../../src/replica/create-member.ts';
 import { VolatileDisk } from '../../src/storage/volatile-disk.ts';
 import { DEFAULT_STORE } from '../../src/testing/simulator/host.ts';
 import { createReceiver } from '../../src/wire/receiver.ts';

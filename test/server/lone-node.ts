@@ -1,6 +1,6 @@
 import { onTestFinished, vi } from 'vitest';
-import { volatileStorage } from '../../src/replica/open-disk.ts';
 import type { OpenedDisk } from '../../src/replica/replica.ts';
+import { volatileStorage } from '../../src/replica/volatile-storage.ts';
 import type { Disk } from '../../src/runtime/ports.ts';
 import { NetworkNode } from '../../src/server/stores/raft/network-node.ts';
 import type { PeerTransport } from '../../src/server/transport/peer-transport.ts';

@@ -7,7 +7,7 @@ export type { StateMachineShapes } from '../../wire/state-machine-shapes.ts';
 export { Member } from '../member.ts';
 export type { SnapshotProgress } from './applied-state.ts';
 export { applyRecovery, type RecoveryOperation } from './disaster-recovery.ts';
-export type { RaftReplica } from './raft-replica.ts';
+export { RaftReplica } from './raft-replica.ts';
 export { READ_REFUSALS, type ReadObstacle } from './read-gate.ts';
 export type { ReplicatedState } from './replicated-state.ts';
 export {

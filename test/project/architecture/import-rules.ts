@@ -56,7 +56,7 @@ const PORTABLE = [
 const NODE_ONLY = [
   '^src/trace/run-trace\\.ts$',
   '^src/storage/files/',
-  '^src/replica/open-disk\\.ts$',
+  '^src/replica/(open-disk|volatile-storage)\\.ts$',
   '^src/server/util/transfer-size\\.ts$',
   '^src/server/actors/step/actor-monitor\\.ts$',
   '^src/server/actors/executor/(child-process|code-version|sandbox|spare|task-board|task-tracker|watchdog)\\.ts$',

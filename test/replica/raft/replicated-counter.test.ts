@@ -2,7 +2,7 @@ import { readFileSync } from 'node:fs';
 import * as v from 'valibot';
 import { describe, expect, it } from 'vitest';
 import type { Opaque } from '../../../machines/operations.ts';
-import { Member } from '../../../src/replica/raft/index.ts';
+import { Member, RaftReplica } from '../../../src/replica/raft/index.ts';
 import { type HistoryEvent, operations } from '../../../src/testing/histories/index.ts';
 import { LogRun } from '../../../src/testing/simulator/log-run.ts';
 import { drawOptions } from '../../../src/testing/simulator/options.ts';
@@ -42,7 +42,8 @@ function simulateCounter(seed: number, Counter = ReplicatedCounter) {
   return new CounterRun(options, () => {}, null, {
     workload: { ...gCounter, needs: 'majority' },
     wireProtocol: { workload: 'lin-kv', operations: REQUESTS, shapes: COUNTER_SHAPES },
-    createCore: (...parts) => new Member(...parts, new Counter()),
+    createCore: (...parts) =>
+      new Member(parts, (...replicaParts) => new RaftReplica(...replicaParts, new Counter())),
     reference: CounterReference,
   }).run();
 }

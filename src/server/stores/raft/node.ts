@@ -5,7 +5,13 @@ import { lastIndex } from '../../../../machines/raft/log.ts';
 import { matchIndexes } from '../../../../machines/raft/members-reply.ts';
 import { isQuorum, isVoter } from '../../../../machines/raft/membership.ts';
 import { isRecovering } from '../../../../machines/raft/recovery.ts';
-import { type FrozenItems, Member, type RestoreStatus, unlessCorrupt } from '../../../replica/raft/index.ts';
+import {
+  type FrozenItems,
+  Member,
+  RaftReplica,
+  type RestoreStatus,
+  unlessCorrupt,
+} from '../../../replica/raft/index.ts';
 import type {
   LeaderChange,
   NodeCore,
@@ -156,15 +162,9 @@ export class ClusterNode implements NodeCore {
       ports.wire.send(src, to, this.#skew.stamp(to, body));
     const stateMachine = new ServedState(options, streams.steps);
     this.#member = new Member(
-      id,
-      voters,
-      storage,
-      { ...ports, wire: { send } },
-      options,
-      streams,
-      stateMachine,
+      [id, voters, storage, { ...ports, wire: { send } }, options, streams],
+      (...parts) => new RaftReplica(...parts, stateMachine),
     );
-    if (this.#member.replica.kind !== 'raft') throw new Error('durable actors need a log');
     const replica = this.#member.replica as ServedReplica;
     this.replica = replica;
     this.#shedder = new LoadShedder(ports.nowMs, replica.requests.deadlineMs);

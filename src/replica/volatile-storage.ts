@@ -1,0 +1,18 @@
+import { wallMs } from '../host/clock.ts';
+import { VolatileDisk } from '../storage/volatile-disk.ts';
+import { ClusterFormat } from '../wire/format.ts';
+import type { NodeStorage } from './open-disk.ts';
+
+/** Storage that is lost when the process ends. */
+export function volatileStorage(): NodeStorage {
+  return {
+    identity: null,
+    format: new ClusterFormat(),
+    space: null,
+    open(_node, _cluster, opened) {
+      const restored = { incarnation: wallMs(), raft: null, store: null };
+      opened({ disk: new VolatileDisk(), restored, isDurable: false });
+    },
+    close: () => Promise.resolve(),
+  };
+}
