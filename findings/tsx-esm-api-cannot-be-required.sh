@@ -2,7 +2,7 @@
 # tsx 4.23.15 exports `tsx/esm/api` for `require`, too. On Node 20, the `register()` of that build looks for its hooks
 # relative to the wrong file.
 # Seen: ERR_MODULE_NOT_FOUND for tsx/dist/esm/api/esm/index.mjs. The same call works after `import`.
-# src/host/typescript.ts therefore imports the API, although `require` would load it faster.
+# A program that embeds tsx must therefore import the API, although `require` would load it faster.
 set -euo pipefail
 folder=$(mktemp -d)
 trap 'rm -rf "$folder"' EXIT

@@ -2,7 +2,7 @@
 # tsx 4.23.15 on Node 20 sometimes calls `onImport` for a file only after the `import()` of that file has resolved.
 # The reports come from the loader's thread through a message port, which the main thread reads independently.
 # Seen: "late" within a few thousand imports on a busy machine. A list of loaded files can then lack the last one.
-# src/host/typescript.ts therefore lets the event loop turn twice before it reads that list.
+# A program that needs the complete list must therefore let the event loop turn twice before it reads it.
 set -euo pipefail
 folder=$(mktemp -d)
 trap 'rm -rf "$folder"' EXIT

@@ -76,6 +76,7 @@ if (withTypes) rmSync('dist', { recursive: true, force: true });
 const modules = {
   'bundle-check': 'src/server/bundle-check.ts',
   executor: 'src/server/executor/main.ts',
+  'import-hooks': 'src/host/loader/import-hooks.ts',
   'liveness-thread': 'src/server/transport/liveness-thread.ts',
   'run-typescript': 'src/testing/processes/run-typescript.ts',
   'sim-worker': 'src/main/sim-worker.ts',
@@ -91,7 +92,8 @@ const onDemand = {
   name: 'on-demand',
   setup: ({ onResolve }) =>
     onResolve({ filter: /./ }, ({ kind, path, resolveDir }) => {
-      if (kind !== 'dynamic-import' || /\/(node|node-storage|member|solutions)\.ts$/.test(path)) return undefined;
+      if (kind !== 'dynamic-import' || /\/(node|node-storage|member|solutions|loader\/index)\.ts$/.test(path))
+        return undefined;
       if (!path.startsWith('.')) return { path, external: true };
       const source = join(resolveDir, path);
       const name = relative('src', source)
@@ -235,7 +237,14 @@ const addonFiles = Object.keys(lmdb.optionalDependencies).flatMap((name) =>
     (file) => `${name}/${file}`,
   ),
 );
-const traced = ['./executor.js', './watchdog.js', './liveness-thread.js', './console.html.gz', ...addonFiles];
+const traced = [
+  './executor.js',
+  './import-hooks.js',
+  './watchdog.js',
+  './liveness-thread.js',
+  './console.html.gz',
+  ...addonFiles,
+];
 writeFileSync(
   'dist/traced-files.cjs',
   traced.map((file) => `try { require.resolve('${file}'); } catch {}\n`).join(''),

@@ -1,11 +1,11 @@
 import { existsSync, realpathSync, statSync } from 'node:fs';
 import { createRequire } from 'node:module';
-import { dirname, extname, isAbsolute, join, relative, resolve } from 'node:path';
+import { dirname, extname, isAbsolute, relative, resolve } from 'node:path';
 import { setTimeout } from 'node:timers/promises';
 import { fileURLToPath, pathToFileURL } from 'node:url';
 import { MODULE_MACHINES, watchMachines } from '../runtime/introspection/machines.ts';
 import { isUsageError, UsageError } from '../util/usage.ts';
-import { packageRoot, partOfPackage } from './package.ts';
+import { isUsersFile } from './package.ts';
 
 /** The exports of a module by name. */
 export type Exports = Readonly<Record<string, unknown>>;
@@ -50,8 +50,11 @@ export async function loadModule(path: string): Promise<Exports> {
     );
   }
   // A module may also start actors or timers, which fail later without a browser. Its exports are complete by then.
-  const ignore = (error: unknown) =>
-    void process.stderr.write(`${path} fails after it was loaded, which is ignored: ${reasonOf(error)}\n`);
+  let failure: unknown;
+  const ignore = (error: unknown) => {
+    if (error !== failure)
+      process.stderr.write(`${path} fails after it was loaded, which is ignored: ${reasonOf(error)}\n`);
+  };
   process.on('uncaughtException', ignore);
   const { stackTraceLimit } = Error;
   Error.stackTraceLimit = STACK_FRAMES;
@@ -60,6 +63,9 @@ export async function loadModule(path: string): Promise<Exports> {
     await setTimeout(1);
     return exported;
   } catch (error) {
+    // If an ES module imports CommonJS that throws, Node.js 20 reports the error again as an unhandled rejection.
+    failure = error;
+    await setTimeout(1);
     throw explained(path, error);
   } finally {
     process.off('uncaughtException', ignore);
@@ -89,7 +95,7 @@ export async function loadWithMachines(file: string): Promise<Exports> {
 /** JavaScript that Node.js can run is imported as it is, without loading a compiler. */
 async function importFile(file: string): Promise<object> {
   const compile = async (method: 'import' | 'require') => {
-    const { compileAndLoad } = await partOfPackage(() => import('./typescript.ts'));
+    const { compileAndLoad } = await import('./loader/index.ts');
     return compileAndLoad(file, method);
   };
   if (!/\.[cm]?js$/.test(file)) return compile('import');
@@ -123,15 +129,12 @@ function explained(path: string, error: unknown): UsageError {
       /^[./]/.test(specifier) ? 'correct the import' : 'install that package in the project of the file',
     );
   }
-  const [, file, line, column, problem] = /^(.+):(\d+):(\d+): ERROR: (.*)/m.exec(message) ?? [];
-  if (file !== undefined) {
-    // tsx reports .mts, .cts and .mjs files as .ts and .js.
-    const source = ['', 'm', 'c'].map((kind) => file.replace(/(?=[jt]s$)/, kind)).find(existsSync) ?? file;
+  const [, file, position, problem] = /^(.+):(\d+:\d+): ERROR: (.*)/m.exec(message) ?? [];
+  if (file !== undefined)
     return new UsageError(
-      `${path} cannot be loaded: ${problem} (${near(source)}:${line}:${Number(column) + 1})`,
+      `${path} cannot be loaded: ${problem} (${near(file)}:${position})`,
       'correct the syntax',
     );
-  }
   return new UsageError(`${path} cannot be loaded: ${reasonOf(error)}`, hintFor(error, message));
 }
 
@@ -155,12 +158,6 @@ function reasonOf(error: unknown): string {
       return text.includes(file + position) ? text : `${text} (${near(file)}${position})`;
   }
   return text;
-}
-
-/** Whether a file belongs neither to an installed package nor to Actorum, which may be linked or copied. */
-function isUsersFile(file: string): boolean {
-  const isOurs = file === fileURLToPath(import.meta.url) || file.startsWith(join(packageRoot(), 'dist/'));
-  return !isOurs && !/[/\\]node_modules[/\\]/.test(file);
 }
 
 /** The path from the working directory, if the file is inside it. */

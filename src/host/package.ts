@@ -21,6 +21,14 @@ export function packageVersion(): string {
   return String((fromJson(text) as { version: unknown }).version);
 }
 
+let ownFiles: readonly string[] | undefined;
+
+/** Whether a file belongs neither to an installed package nor to the build of Actorum, which may be linked or copied. */
+export function isUsersFile(file: string): boolean {
+  ownFiles ??= [fileURLToPath(import.meta.url), join(packageRoot(), 'dist/')];
+  return !/[/\\]node_modules[/\\]/.test(file) && !ownFiles.some((own) => file.startsWith(own));
+}
+
 /** A source file at the time of the build. */
 type Fingerprint = { readonly file: string; readonly modifiedMs: number; readonly hash: string };
 
@@ -66,7 +74,7 @@ export async function partOfPackage<T>(use: () => Promise<T>): Promise<T> {
   try {
     return await use();
   } catch (error) {
-    if ((error as NodeJS.ErrnoException).code !== 'ERR_MODULE_NOT_FOUND') throw error;
+    if (!/^(ERR_)?MODULE_NOT_FOUND$/.test(String((error as NodeJS.ErrnoException).code))) throw error;
     const { message } = error as Error;
     const missing = /'(.+?)'/.exec(message)?.[1] ?? message;
     throw new UsageError(

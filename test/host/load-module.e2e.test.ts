@@ -96,7 +96,56 @@ export default { own, isSame: marks === same, data };`,
   'nested/library.ts': 'export { own } from "machines";',
   'nested/node_modules/machines/index.js': 'exports.own = "a second copy";',
   'quick/unexported.mts': 'import { absent } from "machines";\nexport const y = absent;',
-  'load.mjs': `import { loadModule } from './loader/load-module.mjs';
+  'esm/package.json': '{ "type": "module" }',
+  'esm/tsconfig.json': tsconfig({ baseUrl: '.', paths: { '~/*': ['./absent/*', './parts/*'] } }),
+  'esm/main.ts': `import './parts/first';
+import { Kind, order } from '~/state';
+import { order as same } from 'parts/state.js';
+import { index } from './parts';
+import data, { n } from '../src/data.json';
+export const all = { kind: Kind.A, order, isSame: order === same, index, data, n, url: import.meta.url };`,
+  'esm/parts/state.ts': 'export enum Kind { A = "a" }\nexport const order: string[] = [];',
+  'esm/parts/state.js': 'throw new Error("an old build");',
+  'esm/parts/first.ts': 'import { order } from "./state";\norder.push("first");',
+  'esm/parts/index.ts': 'import { order } from "./state";\nexport const index = order.push("index");',
+  'esm/second.ts': 'export { order } from "./parts/state";',
+  'esm/fails.ts': 'import "./parts/fails";',
+  'esm/parts/fails.ts': 'type Unused = 1;\n\nthrow new Error("failed");',
+  'esm/cycle.ts': 'import { back } from "./cycle-back";\nexport const f = () => 1;\nexport const y = back();',
+  'esm/cycle-back.ts': 'import { f } from "./cycle";\nexport const back = () => f() + 1;',
+  'esm/later.ts': 'export const { order } = await import(["./parts", "state"].join("/"));',
+  'esm/attribute.ts': 'import data from "../src/data.json" with { type: "json" };\nexport const y = data;',
+  'esm/query.ts': 'export { url } from "./parts/url.js?v=1";',
+  'esm/parts/url.ts': 'export const { url } = import.meta;',
+  'esm/plugin.ts':
+    'import { load } from "importer";\nexport const { Kind } = await load(import.meta.resolve("./parts/state"));',
+  'node_modules/importer/index.mjs': 'export const load = (url) => import(url);',
+  'node_modules/importer/package.json': '{ "main": "index.mjs" }',
+  'esm/mixed.ts': `import { a, b, required } from '../mixed/all';
+import { c } from '../mixed/plain.cjs';
+export const y = [a, b, c, required, (await import('../mixed/b')).default];`,
+  'mixed/all.ts': 'import b = require("./b");\nexport * from "./b";\nexport const a = 1, required = b.b;',
+  'mixed/b.ts': '#!/usr/bin/env node\nconst __dirname = 2;\nexport const b = __dirname;\nexport default 4;',
+  'mixed/plain.cts': 'exports.c = 3 as number;',
+  'mixed/fails.ts': 'type Unused = 1;\n\nthrow new Error("failed");',
+  'mixed/fails.mts': 'import "./fails";',
+  'esm/packages.ts':
+    'export { source } from "sources";\nexport { part } from "legacy/part";\nexport { main } from "legacy";',
+  'mixed/packages.ts':
+    'export * from "sources";\nexport * from "legacy/part.js";\nexport * from "legacy";\nexport * from "bundled";',
+  'node_modules/sources/package.json': '{ "type": "module", "exports": "./index.js" }',
+  'node_modules/sources/index.ts': 'export const source: number = 1;',
+  'node_modules/legacy/package.json': '{ "main": "main.js" }',
+  'node_modules/legacy/main.ts': 'export const main: number = 3;',
+  'node_modules/legacy/part.ts': 'export const part: number = 2;',
+  'node_modules/bundled/index.js': 'export { inner } from "./inner";',
+  'node_modules/bundled/inner.js': 'export const inner = 4;',
+  'mixed/optional.ts': 'export const y = process.pid > 0 ? 1 : require("../torn");',
+  'mixed/waits.mjs': 'import { Kind } from "../src/kind";\nexport const y = await Kind.Light;',
+  'view/tsconfig.json': tsconfig({ jsx: 'react', jsxFactory: 'h' }),
+  'view/page.tsx': 'const h = (tag: string) => tag;\nexport const y = <p />;',
+  'loader/package.json': '{ "type": "module", "version": "1.0.0" }',
+  'load.mjs': `import { loadModule } from './loader/dist/load-module.js';
 const results = {};
 for (const name of process.argv.slice(2))
   results[name] = await loadModule(name).catch(({ name, message, hint }) => ({ name, message, hint }));
@@ -110,6 +159,8 @@ let results: Record<string, unknown> = {};
 async function loadAll(names: readonly string[], flags: readonly string[] = []): Promise<typeof results> {
   const { stdout } = await promisify(execFile)(process.execPath, [...flags, 'load.mjs', ...names], {
     cwd: folder,
+    // The tests preload a module, and the loader would then always use hooks.
+    env: { ...process.env, NODE_OPTIONS: '', XDG_CACHE_HOME: join(folder, 'cache') },
   });
   return JSON.parse(stdout);
 }
@@ -121,8 +172,11 @@ beforeAll(async () => {
     writeFileSync(join(folder, name), text);
   }
   buildSync({
-    entryPoints: ['src/host/load-module.ts'],
-    outfile: join(folder, 'loader/load-module.mjs'),
+    entryPoints: {
+      'load-module': 'src/host/load-module.ts',
+      'import-hooks': 'src/host/loader/import-hooks.ts',
+    },
+    outdir: join(folder, 'loader/dist'),
     bundle: true,
     format: 'esm',
     packages: 'external',
@@ -132,6 +186,15 @@ beforeAll(async () => {
 });
 afterAll(() => rmSync(folder, { recursive: true }));
 
+const MAIN = {
+  kind: 'a',
+  order: ['first', 'index'],
+  isSame: true,
+  index: 2,
+  data: { n: 1 },
+  n: 1,
+  url: expect.stringMatching(/^file:.*esm\/main\.ts$/),
+};
 const LOADED: [string, object][] = [
   ['src/typed.ts', { light: 'light', default: { own: 'its own copy', isSame: true, data: { n: 1 } } }],
   ['src/module.mjs', { waited: 1 }],
@@ -153,11 +216,44 @@ const LOADED: [string, object][] = [
   ['quick/namespace.ts', { y: 1 }],
   ['quick/url.ts', { url: expect.stringContaining('inner/url.ts') }],
   ['quick/copies.ts', { own: 'a second copy' }],
+  ['esm/main.ts', { all: MAIN }],
+  ['esm/second.ts', { order: MAIN.order }],
+  ['esm/cycle.ts', { y: 2 }],
+  ['esm/later.ts', { order: MAIN.order }],
+  ['esm/attribute.ts', { y: { n: 1 } }],
+  ['esm/query.ts', { url: expect.stringMatching(/parts\/url\.ts\?v=1$/) }],
+  ['esm/plugin.ts', { Kind: { A: 'a' } }],
+  ['esm/mixed.ts', { y: [1, 2, 3, 2, 4] }],
+  ['esm/packages.ts', { source: 1, part: 2, main: 3 }],
+  ['mixed/packages.ts', { source: 1, part: 2, main: 3, inner: 4 }],
+  ['mixed/plain.cts', { c: 3, default: { c: 3 } }],
+  ['mixed/optional.ts', { y: 1 }],
+  ['view/page.tsx', { y: 'p' }],
 ];
 
 it.each(LOADED)('loads %s', (name, exported) => {
   expect(results[name]).toMatchObject(exported);
 });
+
+it('gives the same results from the cache', async () => {
+  expect(await loadAll([...LOADED, ...REFUSED].map(([name]) => name))).toEqual(results);
+});
+
+it('shares the modules of self-contained files with those that need hooks', async () => {
+  const names = ['esm/main.ts', 'esm/second.ts', 'esm/fails.ts', 'mixed/plain.cts', 'esm/later.ts'];
+  expect(await loadAll(names)).toEqual(Object.fromEntries(names.map((name) => [name, results[name]])));
+});
+
+it.each([
+  'esm/cycle.ts',
+  'esm/attribute.ts',
+  'esm/query.ts',
+  'esm/mixed.ts',
+  'esm/packages.ts',
+  'mixed/fails.mts',
+])('loads %s as the first module, before there are hooks', async (name) =>
+  expect(await loadAll([name])).toEqual({ [name]: results[name] }),
+);
 
 it.each([
   ['--loader=./own/hooks.js', 'import'],
@@ -176,6 +272,7 @@ it('keeps the lines of errors, and sees an edit of an import', async () => {
 
 it('treats a file with top-level await as an ES module, although package.json has no type', async () => {
   expect(await loadAll(['waits.ts'])).toEqual({ 'waits.ts': { y: 'light' } });
+  expect(await loadAll(['mixed/waits.mjs'])).toEqual({ 'mixed/waits.mjs': { y: 'light' } });
 });
 
 it('ignores what fails after a module was loaded, for example because there is no browser', async () => {
@@ -208,6 +305,8 @@ const REFUSED: [string, RegExp, RegExp][] = [
   ['unknown.mjs', /windwo is not defined \(unknown\.mjs:1:18\)$/, /^correct the module$/],
   ['text.mjs', /cannot be loaded: a text$/, /^correct the module$/],
   ['quick/unexported.mts', /does not provide an export named 'absent'$/, /syntax/],
+  ['esm/fails.ts', /failed \(esm.parts.fails\.ts:3:7\)$/, /^correct the module$/],
+  ['mixed/fails.mts', /failed \(mixed.fails\.ts:3:7\)$/, /^correct the module$/],
   ['torn.mjs', /\(torn\.mjs:1:19\)$/, /syntax/],
   ['lost.mts', /^lost\.mts imports "\.\/nowhere"/, /^correct the import$/],
   ['nest/throws.ts', /throws\.ts has decorators.*emitDecoratorMetadata/, /^compile the project first/],

@@ -1,5 +1,5 @@
 import { realpathSync } from 'node:fs';
-import { compileAndLoad } from '../../host/typescript.ts';
+import { compileAndLoad } from '../../host/loader/index.ts';
 
 /** Runs the TypeScript program that the first argument names, with the remaining arguments. */
 

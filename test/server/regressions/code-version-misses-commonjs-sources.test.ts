@@ -1,4 +1,4 @@
-// On Node 20, tsx loads a CommonJS source under a data URL if an ES module imports it. The file was then missing from
+// On Node 20, the loader gave a CommonJS source a data URL if an ES module imported it. The file was then missing from
 // the executor's code version, and `actorum dev` did not watch it.
 import { mkdtempSync, realpathSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';

@@ -9,10 +9,10 @@ import { fileURLToPath } from 'node:url';
 export type CodeVersion = ReadonlyMap<string, string>;
 
 /**
- * Matches the loader's own files, which are not part of the version. tsx imports parts of itself only if its cache
- * lacks a file, so they differ from start to start.
+ * Matches the loader's own files, which are not part of the version. They are loaded only if the cache lacks a file,
+ * so they differ from start to start.
  */
-const LOADER_FILE_PATTERN = /[/\\]node_modules[/\\](tsx|esbuild)[/\\]/;
+const LOADER_FILE_PATTERN = /[/\\]node_modules[/\\](esbuild|es-module-lexer|tsx)[/\\]/;
 const PARALLEL_READS = 32;
 
 /** Hashes all modules that this process has loaded. It uses the inspector, as Node.js has no API that lists ES modules. */
@@ -26,7 +26,7 @@ export function readLoadedVersion(): Promise<CodeVersion> {
   return hashFiles([...files].filter((file) => isAbsolute(file) && !LOADER_FILE_PATTERN.test(file)));
 }
 
-/** On Node 20, tsx gives a CommonJS file that an ES module imports a data URL, which ends with its path. */
+/** A user's tsx on Node 20 gives a CommonJS file that an ES module imports a data URL, which ends with its path. */
 function toPath(id: string): string {
   if (id.startsWith('file:')) return fileURLToPath(id);
   if (!id.startsWith('data:')) return id;

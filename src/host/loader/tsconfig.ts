@@ -14,14 +14,23 @@ export type CompilerOptions = TsConfigJson.CompilerOptions;
 /** Returns the options with which tsc compiles a file. `baseUrl` and `paths` are absolute. */
 export function readCompilerOptions(file: string): CompilerOptions {
   const tsconfig = findTsconfig(file);
-  if (tsconfig === null) return {};
+  if (tsconfig === null) return { jsx: 'react-jsx' };
   const options = { ...tsconfig.config.compilerOptions };
   const resolveAlias = createPathsMatcher(tsconfig);
   const aliases = Object.keys(options.paths ?? {});
   options.paths = Object.fromEntries(aliases.map((alias) => [alias, resolveAlias?.(alias) ?? []]));
   if (options.baseUrl !== undefined) options.baseUrl = resolve(dirname(tsconfig.path), options.baseUrl);
   options.target ??= findDefaultTarget(file);
+  // No later tool would compile the JSX.
+  if (options.jsx === undefined || options.jsx === 'preserve') options.jsx = 'react-jsx';
   return options;
+}
+
+/** Returns the paths for which a specifier may stand under `paths` and `baseUrl`, in the order in which tsc tries them. */
+export function expandAlias(specifier: string, compilerOptions: CompilerOptions): string[] {
+  return (
+    createPathsMatcher({ path: resolve('tsconfig.json'), config: { compilerOptions } })?.(specifier) ?? []
+  );
 }
 
 /** Returns the nearest tsconfig.json, or the one among its `references` that includes the file, as in Vite's templates. */

@@ -1,0 +1,71 @@
+import { fileURLToPath, pathToFileURL } from 'node:url';
+import { codeOf, compile } from './compile.ts';
+import { findAfterFailure, findImport, formatOf, isSource, type Settings } from './resolve.ts';
+
+/**
+ * Lets `import` load sources (https://nodejs.org/api/module.html#customization-hooks). The hooks work both in the main
+ * thread, where `next` returns its result, and in a thread of their own, where it returns a promise.
+ */
+
+type Context = { readonly conditions: Iterable<string>; readonly parentURL?: string | undefined };
+type Next = (specifier: string, context: Context) => unknown;
+
+let settings: Settings;
+
+export function initialize(given: Settings): void {
+  settings = given;
+}
+
+export function resolve(specifier: string, context: Context, next: Next): unknown {
+  const { parentURL = '' } = context;
+  if (isRequire(context) || !parentURL.startsWith('file:')) return next(specifier, context);
+  const isUrl = /^(\.\.?(\/|$)|\/|file:)/.test(specifier);
+  const url = isUrl ? new URL(specifier, parentURL) : undefined;
+  const nextFile = (file: string) =>
+    next(pathToFileURL(file).href + (url ? url.search + url.hash : ''), context);
+  const recover = (error: unknown) => {
+    const found = findAfterFailure(error);
+    if (found === undefined) throw error;
+    return nextFile(found);
+  };
+  const file = findImport(url ? fileURLToPath(url) : specifier, fileURLToPath(parentURL), settings);
+  try {
+    const result = file === undefined ? next(specifier, context) : nextFile(file);
+    return result instanceof Promise ? result.catch(recover) : result;
+  } catch (error) {
+    return recover(error);
+  }
+}
+
+export function load(url: string, context: Context, next: Next): unknown {
+  const file = url.startsWith('file:') ? fileURLToPath(url) : '';
+  if (isRequire(context) || !(isSource(file) || file.endsWith('.json'))) return next(url, context);
+  const { options } = settings;
+  if (formatOf(file, settings) === 'commonjs' && compile(file, 'commonjs', options).kind !== 'awaits')
+    return { format: 'commonjs', source: wrapCommonJs(file), shortCircuit: true };
+  return { format: 'module', source: codeOf(compile(file, 'module', options)).text, shortCircuit: true };
+}
+
+/** In the main thread, Node.js also calls these hooks for `require`, which has its own. */
+function isRequire({ conditions = [] }: Context): boolean {
+  return [...conditions].includes('require');
+}
+
+/**
+ * Node.js gives CommonJS from a hook an incomplete `require`, so the wrapper passes the module to the hooks of
+ * `require`. The rest never runs. Node.js searches it for the names of the exports, including those of `export *`.
+ */
+function wrapCommonJs(file: string): string {
+  const files = new Set([file]);
+  const parts = [`require('node:module')._extensions['.js'](module, ${JSON.stringify(file)});`];
+  // The loop also reaches the files that it adds.
+  for (const exporter of files) {
+    const { text } = codeOf(compile(exporter, 'commonjs', settings.options));
+    parts.push(`(function () {\n${text.replace(/^#!.*|^\/\/# sourceMappingURL=.*/gm, '')}\n});`);
+    for (const [, specifier] of text.matchAll(/^__reExport\(\w+, require\("(.+?)"\)/gm)) {
+      const found = findImport(specifier!, exporter, settings);
+      if (found !== undefined && isSource(found)) files.add(found);
+    }
+  }
+  return parts.join('\n');
+}

@@ -1,0 +1,117 @@
+import { readFileSync } from 'node:fs';
+import Module, { createRequire } from 'node:module';
+import { relative } from 'node:path';
+import { pathToFileURL } from 'node:url';
+import { UsageError } from '../../util/usage.ts';
+import { mayHaveOwnLoader } from '../launcher.ts';
+import { builtModuleFile, isUsersFile, partOfPackage } from '../package.ts';
+import { stopCompiler } from './compile.ts';
+import { compileGraph, evaluate, type Graph, isSelfContained } from './graph.ts';
+import { initialize, load, resolve } from './import-hooks.ts';
+import { detectOwnLoader } from './own-loader.ts';
+import { installRequireHooks } from './require-hooks.ts';
+import { formatOf, type Settings } from './resolve.ts';
+import { readCompilerOptions } from './tsconfig.ts';
+
+/**
+ * Loads modules that need a compiler: with the user's own loader if the process has one, and otherwise with ours.
+ * See docs/decisions/0144-module-loader.md.
+ */
+
+type Method = 'import' | 'require';
+
+/** The first releases in which the hooks of `module.registerHooks` leave the `require` of CommonJS intact. */
+const FIRST_WITH_SYNC_HOOKS = ['22.22.3', '24.11.1', '25.1.0'];
+
+const require = createRequire(import.meta.url);
+let ownLoader: Promise<Method | null> | undefined;
+/** Those of the module that was loaded last. */
+let settings: Settings | undefined;
+/** The settings that the hooks of `import` have, as JSON. */
+let registered: string | undefined;
+
+/**
+ * Compiles and loads a module. The hooks stay registered, because the module may import more later.
+ * @param file a real path
+ * @param method `require` if Node.js has already failed to import the file, which it remembers
+ * @throws UsageError if the module needs decorator metadata, which esbuild cannot emit
+ */
+export async function compileAndLoad(file: string, method: Method): Promise<object> {
+  ownLoader ??= mayHaveOwnLoader() ? detectOwnLoader() : Promise.resolve(null);
+  const ownMethod = await ownLoader;
+  if (ownMethod === 'import') return import(pathToFileURL(file).href);
+  if (ownMethod === 'require') return { default: require(file) };
+
+  const { graph, chosen } = await partOfPackage(() => prepare(file, method)).finally(stopCompiler);
+  if (chosen.options.emitDecoratorMetadata) refuseDecorators([...graph.keys()]);
+  if (settings === undefined) installRequireHooks(() => settings!);
+  settings = chosen;
+  process.setSourceMapsEnabled(true);
+
+  const isCommonJs = graph.get(file)!.format === 'commonjs';
+  if (canAvoidThread() && isSelfContained(graph)) return isCommonJs ? requireFile(file) : evaluate(graph);
+  registerImportHooks(chosen);
+  if (method === 'import') return import(pathToFileURL(file).href);
+  return isCommonJs ? requireFile(file) : import(`${pathToFileURL(file)}?again`);
+}
+
+/** Compiles the sources of a module. If one of them has a top-level `await`, it compiles them as ES modules. */
+async function prepare(file: string, method: Method): Promise<{ graph: Graph; chosen: Settings }> {
+  const usual = { options: readCompilerOptions(file), prefersModules: settings?.prefersModules ?? false };
+  const graph = await compileGraph(file, method === 'require' ? 'commonjs' : formatOf(file, usual), usual);
+  if ([...graph.values()].every(({ compiled }) => compiled.kind !== 'awaits'))
+    return { graph, chosen: usual };
+  const chosen = { ...usual, prefersModules: true };
+  return { graph: await compileGraph(file, 'module', chosen), chosen };
+}
+
+/** Returns the exports of CommonJS as `import()` would. */
+function requireFile(file: string): object {
+  const exported = require(file);
+  return { ...(exported?.constructor === Object ? exported : {}), default: exported };
+}
+
+function hasSyncHooks(): boolean {
+  const { node } = process.versions;
+  const major = Number.parseInt(node, 10);
+  const first = FIRST_WITH_SYNC_HOOKS.find((version) => version.startsWith(`${major}.`));
+  return first === undefined ? major > 25 : node.localeCompare(first, 'en', { numeric: true }) >= 0;
+}
+
+/** Whether the hooks would need a new thread, and Node.js can evaluate an ES module without it. */
+function canAvoidThread(): boolean {
+  // That evaluation would bypass the hooks that Node's flags have registered.
+  return (
+    !hasSyncHooks() && registered === undefined && process.features.require_module && !mayHaveOwnLoader()
+  );
+}
+
+function registerImportHooks(chosen: Settings): void {
+  const json = JSON.stringify(chosen);
+  if (json === registered) return;
+  if (hasSyncHooks()) {
+    const { registerHooks } = Module as unknown as { registerHooks(hooks: object): void };
+    initialize(chosen);
+    if (registered === undefined) registerHooks({ resolve, load });
+  } else {
+    // The thread evaluates the module once, and calls `initialize` for each registration.
+    Module.register(pathToFileURL(builtModuleFile('import-hooks')), { data: chosen });
+  }
+  registered = json;
+}
+
+function refuseDecorators(files: readonly string[]): void {
+  const decorated = files.find(hasDecorators);
+  if (decorated === undefined) return;
+  throw new UsageError(
+    `${relative('.', decorated)} has decorators, and esbuild does not support "emitDecoratorMetadata" in tsconfig.json`,
+    'compile the project first, and name the JavaScript file',
+  );
+}
+
+function hasDecorators(file: string): boolean {
+  if (!/\.[cm]?tsx?$/.test(file) || !isUsersFile(file)) return false;
+  const commentsAndStrings = /\/\*[\s\S]*?\*\/|\/\/.*|(['"])(?:\\.|[^\\\n])*?\1|`[^`]*`/g;
+  const code = readFileSync(file, 'utf8').replace(commentsAndStrings, '');
+  return /\bclass\b/.test(code) && /(^|[\s({,;])@[\w$]/.test(code);
+}

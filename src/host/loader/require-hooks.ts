@@ -1,0 +1,63 @@
+import { readFileSync } from 'node:fs';
+import Module from 'node:module';
+import { codeOf, compile, hasModuleSyntax } from './compile.ts';
+import { findAfterFailure, findImport, findInPackages, isSource, type Settings } from './resolve.ts';
+
+/** Lets `require` load sources, all of them as CommonJS. Node.js 20 has no public API for that. */
+
+export type CommonJsModule = NodeJS.Module & {
+  _compile(code: string, file: string, format?: 'module' | 'commonjs'): void;
+};
+type Handler = (module: CommonJsModule, file: string) => void;
+type Internals = {
+  readonly _extensions: Record<string, Handler>;
+  _resolveFilename(
+    request: string,
+    parent?: NodeJS.Module,
+    isMain?: boolean,
+    options?: { readonly paths?: unknown },
+  ): string;
+};
+
+const internals = Module as unknown as Internals;
+
+/** @param currentSettings is called for each file */
+export function installRequireHooks(currentSettings: () => Settings): void {
+  const { _extensions: handlers, _resolveFilename: resolveFilename } = internals;
+  const loadJavaScript = handlers['.js']!;
+  const loadSource: Handler = (module, file) =>
+    module._compile(codeOf(compile(file, 'commonjs', currentSettings().options)).text, file, 'commonjs');
+
+  // Node.js passes all unknown extensions to this handler, too.
+  handlers['.js'] = (module, file) => {
+    if (isSource(file)) return loadSource(module, file);
+    try {
+      loadJavaScript(module, file);
+    } catch (error) {
+      // Some packages have ES modules that only a bundler can load.
+      const { code = '' } = Object(error);
+      if (!/^ERR_(REQUIRE_ESM|MODULE_NOT_FOUND|UNSUPPORTED_DIR_IMPORT)/.test(code)) throw error;
+      if (!hasModuleSyntax(readFileSync(file, 'utf8'))) throw error;
+      loadSource(module, file);
+    }
+  };
+  // Some releases of Node.js 22 have a separate handler for this extension.
+  if ('.mjs' in handlers) handlers['.mjs'] = handlers['.js'];
+  for (const extension of ['.ts', '.tsx', '.jsx']) handlers[extension] = loadSource;
+
+  internals._resolveFilename = (request, parent, isMain, options) => {
+    const next = (name: string) => resolveFilename.call(Module, name, parent, isMain, options);
+    // `require.resolve` may name other folders to start from.
+    const importer = options?.paths === undefined ? parent?.filename : undefined;
+    try {
+      return next((importer && findImport(request, importer, currentSettings())) || request);
+    } catch (error) {
+      // The error has no path if a package without `exports` lacks the file.
+      const folders =
+        (error as NodeJS.ErrnoException).code === 'MODULE_NOT_FOUND' ? (parent?.paths ?? []) : [];
+      const found = findAfterFailure(error) ?? findInPackages(request, folders);
+      if (found === undefined) throw error;
+      return next(found);
+    }
+  };
+}
