@@ -2,6 +2,7 @@
 
 const BENCHMARKS = new Map([
   ['node', 'Maelstrom nodes, by operation and concurrency'],
+  ['start', 'the start of 25 Maelstrom nodes, from TypeScript and from JavaScript'],
   ['large', 'Maelstrom nodes while clients write or read large values'],
   ['bugs', 'the runs and the CPU time until the simulator finds classic bugs'],
   ['check', 'the model checker beside Spin'],
