@@ -193,7 +193,7 @@ export const catalogue = [
     name: 'token-wait',
     machine: tokenWaitMachine,
     title: 'Token wait',
-    purpose: 'One request that waits until a node of the conflict store has seen its session token.',
+    purpose: 'One request that waits until a node of the conflict store has the writes of its session.',
     sources: [
       'Terry et al. 1994, Session Guarantees for Weakly Consistent Replicated Data: version vectors as tokens',
     ],

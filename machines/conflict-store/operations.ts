@@ -12,12 +12,15 @@ export type VectorPairs = readonly (readonly [actor: string, count: number])[];
 /** An entry that a client copies from another store. A deleted one has the value null. */
 export type MergedEntry = { readonly ts: number; readonly deleted: boolean; readonly value: Json };
 
+/** A change of one key. In mode lww, that of a session always replaces the entry that its node holds. */
+type Change = { readonly key: Json; readonly context: VectorPairs; readonly isInSession?: boolean };
+
 /** The operations of a client. `context` is what the client has seen of the key. */
 export type StoreOperation =
   /** A plain write, read or delete uses the node's mode. */
-  | { readonly type: 'kv_write'; readonly key: Json; readonly value: Json; readonly context: VectorPairs }
+  | ({ readonly type: 'kv_write'; readonly value: Json } & Change)
   | { readonly type: 'kv_read'; readonly key: Json }
-  | { readonly type: 'kv_delete'; readonly key: Json; readonly context: VectorPairs }
+  | ({ readonly type: 'kv_delete' } & Change)
   | { readonly type: 'kv_merge'; readonly entries: readonly (readonly [key: string, entry: MergedEntry])[] }
   | { readonly type: 'set_mode'; readonly mode: Mode }
   | { readonly type: 'vv_write'; readonly key: Json; readonly value: Json; readonly context: VectorPairs }

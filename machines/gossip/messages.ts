@@ -29,7 +29,15 @@ export type Metadata = {
   /** How often each node was added or removed. An odd number means that it is a member. */
   readonly memberships: VersionVector;
   readonly lineage: Lineage;
+  /** Omitted until there is a key. Only `actorum serve` creates any. */
+  readonly signingKeys?: SigningKeys;
 };
+
+/**
+ * The secrets with which nodes sign contexts and session tokens, by name. The cluster's key is named after its id. The
+ * others come from nodes that had to sign before they met the cluster (docs/decisions/0122-session-tokens.md).
+ */
+export type SigningKeys = { readonly [name: string]: string };
 
 /** Consecutive events of one node: those that the clock `to` includes, and the clock `from` does not. */
 export type Span = { readonly from: VersionVector; readonly to: VersionVector };
@@ -114,7 +122,7 @@ export type GossipMessage = LinkFields &
         readonly summary: Summary;
       } & Findings)
     /** The sender has compared all items, so the receiver has merged all events of this clock. */
-    | { readonly type: 'gossip.synced'; readonly clock: VersionVector }
+    | ({ readonly type: 'gossip.synced' } & Pick<Summary, 'clock' | 'removedTs'>)
     /** Statements that are valid for these incarnations of all nodes. */
     | {
         readonly type: 'gossip.tell';

@@ -17,19 +17,15 @@ export const NO_LINEAGE: Lineage = {};
 
 const ACTOR_NAME_PATTERN = /^((.+)@[0-9A-Za-z]+)(\/(?:\*|[2-9]|[1-9][0-9]{1,8}))?$/s;
 
-/**
- * The suffix of a wildcard, an entry that stands for the first `WILDCARD_ACTORS` actors of an incarnation, all with its
- * count. The further actors remain for the writes that follow a forged wildcard.
- */
+/** The suffix of a wildcard, an entry that stands for all actors of an incarnation, each with its count. */
 export const WILDCARD = '/*';
-export const WILDCARD_ACTORS = 999;
 
 export function isWildcard(actor: string): boolean {
   return actor.endsWith(WILDCARD) && actor.includes('@');
 }
 
 function includesSuffix(later: string, earlier: string): boolean {
-  return later === earlier || (later === WILDCARD && Number(earlier.slice(1)) <= WILDCARD_ACTORS);
+  return later === earlier || later === WILDCARD;
 }
 
 /** The parts of an actor's name. For `n1@a/2` they are `n1`, `n1@a` and `/2`. */

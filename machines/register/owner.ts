@@ -1,4 +1,4 @@
-import { type VectorEntry, type VersionVector, vectorOf } from '../clocks/version-vector.ts';
+import { type VersionVector, vectorOf } from '../clocks/version-vector.ts';
 import { fraction, nextRandom, type RandomState } from '../random.ts';
 import { isWildcard, type Lineage, parseActor } from './lineage.ts';
 
@@ -16,7 +16,7 @@ import { isWildcard, type Lineage, parseActor } from './lineage.ts';
  */
 export type Owner = {
   readonly node: string;
-  /** All nodes of the cluster, including this one; null if nodes can be added and removed. */
+  /** All nodes of the cluster, including this one; null for `actorum serve`, whose members can change. */
   readonly cluster: readonly string[] | null;
   readonly lineage: Lineage;
   /** L, as above: letters and digits. */
@@ -56,11 +56,11 @@ export function isOwn(owner: Owner, actor: string): boolean {
 }
 
 /**
- * Returns the part of a client's context that can be true. A context may be edited, or belong to another key.
+ * Returns the part of a client's context that can be true. `actorum serve` signs its contexts, so they are true. The
+ * plain vectors of `actorum node` may be edited, or belong to another key, and never have wildcards.
  *
  * - In a cluster, an actor belongs to one of its nodes. The owner knows all events of its own actors, so a context
  *   with a later one is wrong, and says nothing about what the client has seen.
- * - Only the contexts of `actorum serve` have wildcards.
  * - On a single node, any name may be a client's. New names are accepted only while the key has fewer than MAX_NAMES,
  *   so that no context can fill the store.
  *
@@ -71,10 +71,14 @@ export function plausible(
   known: ReadonlyMap<string, number>,
   owner: Owner,
 ): VersionVector {
-  const sorted = vectorOf(context).filter(([actor]) => owner.cluster === null || !isWildcard(actor));
+  const { cluster } = owner;
+  if (cluster === null) return vectorOf(context);
+  const sorted = vectorOf(context).filter(([actor]) => !isWildcard(actor));
   if (!isAlone(owner)) {
-    return sorted.filter((entry) =>
-      isOwn(owner, entry[0]) ? hasIssued(owner, entry, known) : canExist(entry[0], owner),
+    return sorted.filter(([actor, count]) =>
+      isOwn(owner, actor)
+        ? count <= (known.get(actor) ?? 0)
+        : cluster.includes(parseActor(actor)?.node ?? ''),
     );
   }
   let namesLeft = MAX_NAMES - known.size;
@@ -83,22 +87,6 @@ export function plausible(
     namesLeft -= 1;
     return namesLeft >= 0;
   });
-}
-
-/** Whether the owner's events of a key have reached this entry of one of its own actors. */
-export function hasIssued(
-  owner: Owner,
-  [actor, count]: VectorEntry,
-  known: ReadonlyMap<string, number>,
-): boolean {
-  if (count <= (known.get(actor) ?? 0)) return true;
-  if (!isWildcard(actor) || count > owner.floor) return false;
-  return [...known].some(([other, latest]) => count <= latest && isOwn(owner, other));
-}
-
-/** Whether a node of the owner's cluster can have this actor. */
-function canExist(actor: string, { cluster }: Owner): boolean {
-  return cluster === null || cluster.includes(parseActor(actor)?.node ?? '');
 }
 
 /**

@@ -1,17 +1,8 @@
 import { InvariantViolation } from '../assert.ts';
 import { join, type VectorEntry, type VersionVector, vectorOf } from '../clocks/version-vector.ts';
 import type { Json } from '../json.ts';
-import {
-  includes,
-  isWildcard,
-  type Lineage,
-  NO_LINEAGE,
-  parseActor,
-  prune,
-  WILDCARD,
-  WILDCARD_ACTORS,
-} from './lineage.ts';
-import { hasIssued, isAlone, isOwn, MAX_COUNT, MAX_NAMES, type Owner, ownActor, plausible } from './owner.ts';
+import { includes, isWildcard, type Lineage, NO_LINEAGE, parseActor, prune, WILDCARD } from './lineage.ts';
+import { isAlone, isOwn, MAX_COUNT, MAX_NAMES, type Owner, ownActor, plausible } from './owner.ts';
 
 /**
  * The versions of one key in mode vv: each write that no other write has replaced.
@@ -131,14 +122,14 @@ export function merge(a: Versions, b: Versions, lineage: Lineage = NO_LINEAGE): 
  *
  * Only the owner creates events of its actors. If another node knows a later event than the owner, a client has sent
  * a wrong context. That event would replace a version of the owner without a write. So the owner writes this version
- * again, with another of its actors.
+ * again, with another of its actors. The signed contexts of `actorum serve` are never wrong.
  */
 export function mergeAtOwner(versions: Versions, other: Versions, owner: Owner): Merged {
   const merged = merge(versions, other, owner.lineage);
-  if (merged === versions || isAlone(owner)) return { versions: merged, vc: null };
+  if (merged === versions || isAlone(owner) || owner.cluster === null) return { versions: merged, vc: null };
   const counts = countsOf(versions);
   const falseEvents = merged.filter(
-    (slot) => isOwn(owner, slot.actor) && !hasIssued(owner, eventOf(slot), counts),
+    ({ actor, count }) => isOwn(owner, actor) && count > (counts.get(actor) ?? 0),
   );
   const hiddenVersions = read(
     versions.filter((slot) =>
@@ -192,10 +183,8 @@ function nextEvent(
   owner: Owner,
 ): VectorEntry {
   const seenActors = new Set(seen.map(([actor]) => actor));
-  const isWildcardAhead = (slots.get(ownActor(owner, 1) + WILDCARD)?.count ?? 0) > owner.floor;
-  const first = isWildcardAhead ? WILDCARD_ACTORS + 1 : 1;
   // There is one more candidate than the key has slots, so at least one of them is unused.
-  const ownActors = Array.from({ length: slots.size + 1 }, (_, i) => ownActor(owner, first + i));
+  const ownActors = Array.from({ length: slots.size + 1 }, (_, i) => ownActor(owner, 1 + i));
   const mayUseClientName =
     isAlone(owner) && !isWildcard(client) && (slots.has(client) || slots.size < MAX_NAMES);
   // An actor also continues those of earlier incarnations, which may still have their versions.

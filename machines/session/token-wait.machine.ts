@@ -13,8 +13,6 @@ export const SYNC_WAIT_MS = 250;
 export type TokenWaitContext = {
   /** False if the client has little time left, or if a missing event comes from an unreachable node. */
   readonly mayWait: boolean;
-  /** Whether the node lacks an event that no push carries. */
-  readonly needsSync: boolean;
 };
 
 export type TokenWaitEvent =
@@ -54,8 +52,6 @@ export const tokenWaitMachine = setup({
     refuseToken: effects(() => [{ type: 'finish', verdict: 'lost' }]),
   },
   guards: {
-    /** A push may bring all missing events in time. */
-    expectsPush: guard(({ mayWait, needsSync }) => mayWait && !needsSync),
     /** The missing events may arrive in time. */
     mayWait: guard(({ mayWait }) => mayWait),
     /** No member has the missing events. */
@@ -63,7 +59,7 @@ export const tokenWaitMachine = setup({
   },
 }).createMachine({
   id: 'token-wait',
-  description: 'One request that waits until a node of the conflict store has seen its session token.',
+  description: 'One request that waits until a node of the conflict store has the writes of its session.',
   context: ({ input }) => input,
   initial: 'checking',
   states: {
@@ -71,8 +67,7 @@ export const tokenWaitMachine = setup({
       description: 'A transient state that decides whether waiting can help.',
       on: {
         'wait.began': [
-          { guard: 'expectsPush', target: 'waitingForPush' },
-          { guard: 'mayWait', target: 'syncing' },
+          { guard: 'mayWait', target: 'waitingForPush' },
           { guard: 'isLost', target: 'lost' },
           { target: 'behind' },
         ],
@@ -95,7 +90,7 @@ export const tokenWaitMachine = setup({
     behind: { type: 'final', description: 'The client should ask another node.', entry: 'refuseRequest' },
     lost: {
       type: 'final',
-      description: 'The events were lost with a disk, or never existed. The session must start again.',
+      description: 'The events were lost with a disk. The session must start again.',
       entry: 'refuseToken',
     },
   },

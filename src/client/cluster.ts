@@ -70,14 +70,18 @@ export class Cluster<A extends Machines = Machines> {
     return typeof token === 'number' ? token : 0;
   }
 
-  /** The session token: all that this session has read or written, as a text that fits in a cookie without escapes. */
+  /**
+   * The session token, as a text that fits in a cookie without escapes. It covers all that this session has read or
+   * written, and on the conflict store only its writes.
+   */
   get token(): string {
     return this.#connection.tokenText;
   }
 
   /**
-   * Starts or continues a session, whose reads reflect its earlier reads and writes (Terry et al. 1994). It shares this
-   * client's connections and batches, and needs no cleanup, so a web server can create one for each request.
+   * Starts or continues a session, whose reads reflect its earlier writes, and on Raft also its earlier reads (Terry et
+   * al. 1994). It shares this client's connections and batches, and needs no cleanup, so a web server can create one for
+   * each request.
    *
    * A call of the session fails with status 503 if no reachable node has seen the token. If the token is malformed, is
    * from another cluster or names a lost write, a call fails with status 410, and the session starts again.
@@ -85,7 +89,7 @@ export class Cluster<A extends Machines = Machines> {
    * @example
    * const session = cluster.session(request.cookies.seen);
    * await session.put('greeting', 'hello');
-   * response.cookie('seen', session.token);
+   * response.cookie('seen', session.token); // only after a write: a slow read would set an older token
    * @param token the `token` of an earlier session, or a log index. Without one, the session is new
    */
   session(token?: string | number | null): Cluster<A> {

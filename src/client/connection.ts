@@ -53,7 +53,7 @@ export class ClientConnection {
       this.#shown.next({
         type: 'clock.shown',
         clock: token,
-        replaced: typeof sent === 'number' ? [] : sent.events,
+        replaced: typeof sent === 'number' ? [] : sent,
       });
   }
 

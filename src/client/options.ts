@@ -5,7 +5,8 @@
  * - `session`: reflects at least everything that this client has read or written. Any node can serve it locally, so it
  *   is faster and works without a leader.
  *
- * The conflict store has no linearizable reads. There, `session` makes a read fail instead of returning a stale result.
+ * The conflict store has no linearizable reads. There, a read reflects only the client's own writes, and `session`
+ * makes it fail instead of returning a stale result.
  */
 export type Consistency = 'linearizable' | 'session';
 

@@ -25,7 +25,7 @@ export type ServedReply = {
   readonly written: number;
   /** `lww` or `vv` from the conflict store, which has no indexes: they are 0. Null from other stores. */
   readonly mode: string | null;
-  /** The session token of the conflict store. */
+  /** The session token of the conflict store; empty for a read. */
   readonly token?: string;
   /** The node may not have seen the session's token. */
   readonly stale?: true;

@@ -1,4 +1,4 @@
-import { MAX_TOKEN_LENGTH, parseToken, type SessionToken } from '../../machines/session/token.ts';
+import { MAX_ISSUED_LENGTH, parseToken, type SessionToken } from '../../machines/session/token.ts';
 import type { ClientConnection } from './connection.ts';
 import type { ClusterNode } from './nodes.ts';
 import type { ClusterRequest } from './request.ts';
@@ -13,13 +13,11 @@ const ROUND_PAUSE_MS = 100;
 /** A call that may be stale does not wait for a node that has failed within this time. */
 const RECENT_FAILURE_MS = 5000;
 
-/** A later read could return an older state than a read without a token. */
+/** Without the token of a write, a later read of the session could miss that write. */
 const NO_TOKEN: FailedAttempt = {
-  reason: 'the response has no Actorum-Session: the node is full or refilling, or a proxy removes the header',
-  status: 503,
-  applied: false,
-  isTransient: true,
-  isBehind: true,
+  reason: 'the response has no Actorum-Session; configure the proxy to forward this header',
+  applied: 'unknown',
+  isTransient: false,
 };
 
 /**
@@ -92,10 +90,12 @@ export class SessionCall {
     const token = this.#token;
     if (this.#connection.pool.mode === null && typeof token === 'number')
       return consistency === 'session' ? INDEX : null;
-    if (token === 0 || this.#isStale) return null;
+    // Even a new session marks its writes, so that they replace what their node holds.
+    if (token === 0) return this.#isStrict && method !== 'GET' ? SESSION : null;
+    if (this.#isStale) return null;
     if (this.#isStrict || method === 'GET') return SESSION;
     // A token grows with each restart of a node, until a node has checked and replaced it.
-    return this.#tokenText.length > MAX_TOKEN_LENGTH / 2 ? SESSION : null;
+    return this.#tokenText.length > MAX_ISSUED_LENGTH ? SESSION : null;
   }
 
   /** Updates the session with the result of an attempt, and returns what that result means for the call. */
@@ -107,12 +107,14 @@ export class SessionCall {
     const connection = this.#connection;
     const result = 'index' in given ? this.#checkIndex(request, given) : given;
     if ('index' in result) {
-      if (result.token === '' && request.method === 'GET' && !this.#isStale) return NO_TOKEN;
-      if (result.token === undefined && request.method !== 'GET')
-        connection.recordWrite(result.index, this.#token);
-      if (result.token === undefined) connection.saw(result.index);
-      else if (result.token !== connection.tokenText)
-        connection.saw(parseToken(result.token) ?? 0, this.#header === SESSION ? this.#token : 0);
+      if (result.token === undefined) {
+        if (request.method !== 'GET') connection.recordWrite(result.index, this.#token);
+        connection.saw(result.index);
+      } else if (request.method !== 'GET') {
+        const token = parseToken(result.token);
+        if (token !== null) connection.saw(token, this.#header === SESSION ? this.#token : 0);
+        else if (this.#isStrict) return NO_TOKEN;
+      }
       if (this.#behind.length > 0 && connection.ownsPool) connection.pool.nodes.prefer(node);
       return this.#isStale ? { ...result, stale: true } : result;
     }

@@ -15,7 +15,7 @@ export type Siblings<T> = {
    * values.
    */
   readonly context: string;
-  /** No reachable node had all that this client has seen, so the read may have missed a write. */
+  /** No reachable node had all writes of this client, so the read may have missed one. */
   readonly stale?: true;
 };
 

@@ -21,6 +21,11 @@ export function randomId(): string {
   return name;
 }
 
+/** A random secret of 256 bits, in Base64 for URLs. */
+export function randomSecret(): string {
+  return randomBytes(32).toString('base64url');
+}
+
 /** A random positive 64-bit integer, in decimal. */
 export function randomLeaseId(): string {
   return String((randomBytes(8).readBigUInt64LE() >> 2n) | (1n << 62n));

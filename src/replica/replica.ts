@@ -27,6 +27,8 @@ export type StoreOptions = {
   readonly incarnationId: string;
   /** True for a node of `actorum serve`: its members can change, and it may contact them before they run. */
   readonly isServed?: boolean;
+  /** A random secret, which becomes a signing key if the cluster needs one from this node. Omitted if it signs nothing. */
+  readonly secret?: string;
   /** The state loaded from disk at start-up: null if the disk was empty, omitted if the node has no disk. */
   readonly restored?: Restored['store'];
   /** Whether the node can store an item of a peer. By default it can. */

@@ -368,11 +368,13 @@ async function serveConflictStore(
     onWarning: log.warn,
     onInfo: log.info,
   }).catch(closeStorage);
+  const { tls, tokens } = options.credentials.current;
   const running = new ConflictNode({
     ...settings,
     id,
     nodes,
     clusterName: options.clusterName,
+    hasCredentials: [tls, tokens, code.hook, options.access.authorize].some(Boolean),
     storage: disk,
     space: storage.space,
     transport,

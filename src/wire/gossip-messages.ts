@@ -60,7 +60,7 @@ const SHAPES: { readonly [T in GossipType]: (body: Fields) => boolean } = {
   'gossip.stored': (body) => isCount(body.receipt),
   'gossip.compare': isStep,
   'gossip.differ': (body) => isStep(body) && isListOf(body.view, isCount) && isSummary(body.summary),
-  'gossip.synced': (body) => isListOf(body.clock, isEvent),
+  'gossip.synced': (body) => isListOf(body.clock, isEvent) && isRemovedTs(body.removedTs),
   'gossip.tell': (body) =>
     isCount(body.number) && isListOf(body.view, isCount) && isListOf(body.statements, isStatement),
   'gossip.told': (body) => isCount(body.number) && isListOf(body.refused, isId),
@@ -80,12 +80,14 @@ function isLinked(body: Fields): boolean {
 
 function isMetadata(value: unknown): boolean {
   if (!isFields(value)) return false;
-  const { id, memberships, lineage } = value;
+  const { id, memberships, lineage, signingKeys = {} } = value;
   return (
     (id === null || typeof id === 'string') &&
     isOrdered(memberships, isEvent) &&
     isFields(lineage) &&
-    Object.values(lineage).every(isEvent)
+    Object.values(lineage).every(isEvent) &&
+    isFields(signingKeys) &&
+    Object.values(signingKeys).every((key) => typeof key === 'string')
   );
 }
 
@@ -100,9 +102,13 @@ function isSummary(value: unknown): boolean {
     typeof value.isFilled === 'boolean' &&
     typeof value.isFull === 'boolean' &&
     typeof value.wallMs === 'number' &&
-    (value.removedTs === null || typeof value.removedTs === 'number') &&
+    isRemovedTs(value.removedTs) &&
     isCount(value.size)
   );
+}
+
+function isRemovedTs(value: unknown): boolean {
+  return value === null || typeof value === 'number';
 }
 
 function isStep(body: Fields): boolean {

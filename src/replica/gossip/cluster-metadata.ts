@@ -1,5 +1,5 @@
 import { increment, join, type VectorEntry, vectorOf } from '../../../machines/clocks/version-vector.ts';
-import type { Metadata } from '../../../machines/gossip/messages.ts';
+import type { Metadata, SigningKeys } from '../../../machines/gossip/messages.ts';
 import { canonical, sameJson } from '../../../machines/json.ts';
 import { type Lineage, NO_LINEAGE } from '../../../machines/register/lineage.ts';
 import { formatLanes, hashItem } from './digest-trie.ts';
@@ -67,12 +67,17 @@ export class ClusterMetadata {
           ? join(ownMetadata.memberships, other.memberships)
           : bootstrapped.memberships,
       lineage: mergeLineages(ownMetadata.lineage, other.lineage),
+      ...mergeSigningKeys(ownMetadata.signingKeys, other.signingKeys),
     });
   }
 
   /** Gives a new cluster its id. */
   setClusterId(id: string): void {
     this.#update({ ...this.#metadata, id });
+  }
+
+  addSigningKey(name: string, key: string): void {
+    this.#update({ ...this.#metadata, ...mergeSigningKeys(this.#metadata.signingKeys, { [name]: key }) });
   }
 
   /** Records the position from which an incarnation of this node continues. */
@@ -99,6 +104,12 @@ export class ClusterMetadata {
 
 function mergeLineages(ownLineage: Lineage, other: Lineage): Lineage {
   return Object.keys(other).length === 0 ? ownLineage : { ...other, ...ownLineage };
+}
+
+/** Of two keys with one name, the greater stays, so that all copies converge. */
+function mergeSigningKeys(own: SigningKeys = {}, other: SigningKeys = {}): Pick<Metadata, 'signingKeys'> {
+  const ascending = [own, other].flatMap(Object.entries).sort(([, a], [, b]) => (a < b ? -1 : 1));
+  return ascending.length === 0 ? {} : { signingKeys: Object.fromEntries(ascending) };
 }
 
 function computeDigest(value: Metadata): string {

@@ -1,12 +1,18 @@
 import { Subject } from 'rxjs';
 import { countOf, type VectorEntry, type VersionVector } from '../../../machines/clocks/version-vector.ts';
 import type { Item } from '../../../machines/conflict-store/items.ts';
-import type { Mode, StoreOutcome, VectorPairs } from '../../../machines/conflict-store/operations.ts';
+import type {
+  Mode,
+  StoreOperation,
+  StoreOutcome,
+  VectorPairs,
+} from '../../../machines/conflict-store/operations.ts';
 import { ERROR } from '../../../machines/error-codes.ts';
 import { isGossip, itemId, type Metadata } from '../../../machines/gossip/messages.ts';
 import { canonical, type Json } from '../../../machines/json.ts';
 import type { ClientRequest, ClientResponse, NodeMessage } from '../../../machines/maelstrom/events.ts';
 import type { NodeOperation, NodeOutcome } from '../../../machines/operations.ts';
+import { includes } from '../../../machines/register/lineage.ts';
 import type { LwwEntry } from '../../../machines/register/lww-entry.ts';
 import { contextOf, eventOf, type Versions } from '../../../machines/register/versions.ts';
 import { emit } from '../../runtime/chart-actor.ts';
@@ -21,11 +27,11 @@ import { ItemJournal, readRecords, restoreCounters, type StoreCounters, Timestam
 import { buildItemId } from './items.ts';
 import { assessCatchUp, type PeerProgress, type Readiness } from './readiness.ts';
 import type { CopyRequest } from './receipts.ts';
-import { SessionTokens } from './session-tokens.ts';
 import { checkContextLimit, checkWriteLimits } from './siblings-limit.ts';
 import { TokenWaits } from './token-waits.ts';
 
 type VersionWrite = { readonly key: Json; readonly value: Json; readonly context: VectorPairs };
+type EntryChange = Extract<StoreOperation, { type: 'kv_write' | 'kv_delete' }>;
 type WriteReplyType = Extract<StoreOutcome, { type: 'versioned' }>['reply'];
 
 /** A single node never removes a tombstone with a higher counter, because new counters would have to start above it. */
@@ -64,7 +70,6 @@ export class ConflictStoreReplica implements Replica {
   /** Emits each item that has changed, before the change is durable. */
   readonly changes = new Subject<Item>();
   readonly isAlone: boolean;
-  readonly tokens: SessionTokens;
   readonly tokenWaits: TokenWaits;
   readonly #ports: Ports;
   readonly #gossip: Gossip;
@@ -79,7 +84,10 @@ export class ConflictStoreReplica implements Replica {
   readonly #initialCounters: StoreCounters;
   readonly #nodeId: string;
   readonly #incarnationId: string;
+  readonly #secret: string | undefined;
   readonly #deletedWrites: DeletedWrites;
+  /** The position after the latest event that this directory has issued; null before the first. */
+  #latestEvent: VectorEntry | null;
   /** Whether this incarnation has issued a write event. */
   #hasWritten = false;
   /** Whether this node has ever caught up with its current directory. */
@@ -112,10 +120,10 @@ export class ConflictStoreReplica implements Replica {
     this.#mode = options.store.mode;
     this.#nodeId = id;
     this.#incarnationId = incarnationId;
+    this.#secret = options.store.secret;
     this.#timestamps = new Timestamps(counters);
     this.#isFilled = counters.isFilled;
     this.#gossip = this.#createGossip(cluster, options, streams);
-    this.tokens = new SessionTokens(this.#gossip, id, incarnationId, options.seed);
     this.tokenWaits = new TokenWaits(
       this.#gossip,
       { ...ports, endTurn: () => this.endTurn() },
@@ -123,12 +131,12 @@ export class ConflictStoreReplica implements Replica {
     );
     this.#journal?.recordCounter('epoch', counters.epoch);
     const owner = { node: id, cluster: isServed ? null : cluster, incarnationId, floor: counters.floor };
-    let previousEvent: VersionVector = this.#parentPosition === null ? [] : [this.#parentPosition];
+    this.#latestEvent = this.#parentPosition;
     const persistFloor = (floor: number) => {
       this.#journal?.recordCounter('floor', floor);
-      const latestEvent: VersionVector = [[`${id}@${incarnationId}`, floor]];
-      if (this.#tracksEvents) this.#gossip.recordOwnEvent({ from: previousEvent, to: latestEvent });
-      previousEvent = latestEvent;
+      const from = this.#latestEvent === null ? [] : [this.#latestEvent];
+      this.#latestEvent = [`${id}@${incarnationId}`, floor];
+      if (this.#tracksEvents) this.#gossip.recordOwnEvent({ from, to: [this.#latestEvent] });
     };
     this.#registers = new ConflictRegisters(this.#gossip, owner, persistFloor, options.seed, streams.steps);
     this.#deletedWrites = new DeletedWrites(this.#gossip, this.#timestamps, ports.timers, (text) =>
@@ -144,7 +152,8 @@ export class ConflictStoreReplica implements Replica {
     const id = this.#nodeId;
     const { gossipIntervalMs, tombstoneGraceMs, restored, isServed } = options.store;
     const { items, lineage } = readRecords(restored ?? null, this.#journal);
-    const metadata = { ...(this.#initialCounters.cluster ?? createMetadata(cluster)), lineage };
+    const { cluster: stored, signingKeys } = this.#initialCounters;
+    const metadata = { ...(stored ?? createMetadata(cluster)), lineage, ...(signingKeys && { signingKeys }) };
     return new Gossip(
       {
         id,
@@ -230,7 +239,7 @@ export class ConflictStoreReplica implements Replica {
     const responses = requests.map((request) => ({
       client: request.client,
       msgId: request.msgId,
-      outcome: isFull ? OVERLOADED_ERROR : this.#executeRequest(request),
+      outcome: isFull ? OVERLOADED_ERROR : this.execute(request),
       index: null,
     }));
     // One of these requests may have read a damaged record.
@@ -309,6 +318,16 @@ export class ConflictStoreReplica implements Replica {
     return this.#gossip.clock.hasSeen(event);
   }
 
+  /**
+   * Returns the events of a session after a write: those of its token that the write does not include, and the write.
+   * Call it right after the write, because a later one takes its place.
+   */
+  addLatestWrite(events: VersionVector): VersionVector {
+    const latest = this.#latestEvent;
+    if (latest === null) return events;
+    return [...events.filter((event) => !includes(latest, event, this.metadata.value.lineage)), latest];
+  }
+
   get peers(): readonly PeerProgress[] {
     return this.#gossip.progress;
   }
@@ -336,14 +355,22 @@ export class ConflictStoreReplica implements Replica {
     if (!metadata.members.includes(this.#nodeId)) return;
     if (assessCatchUp(this.#isFilled, this.peers).state !== 'ready') return;
     // The node has met all members, and none has a cluster id. Only the first may choose one, so that there is only one.
-    if (metadata.value.id === null && metadata.members[0] === this.#nodeId)
-      metadata.setClusterId(this.#incarnationId);
+    if (metadata.members[0] === this.#nodeId) this.#foundCluster();
     if (metadata.value.id === null) return;
     this.#setFilled(true);
     this.#catchUpState = 'saving';
     this.afterDurable(() => {
       if (this.#catchUpState === 'saving') this.#catchUpState = 'done';
     });
+  }
+
+  /** Gives the cluster an id and a signing key, unless it has them. A peer that learns the id already has the key. */
+  #foundCluster(): void {
+    const { id, signingKeys } = this.metadata.value;
+    const name = id ?? this.#incarnationId;
+    if (this.#secret !== undefined && signingKeys?.[name] === undefined)
+      this.metadata.addSigningKey(name, this.#secret);
+    if (id === null) this.metadata.setClusterId(name);
   }
 
   #setFilled(isFilled: boolean): void {
@@ -447,7 +474,8 @@ export class ConflictStoreReplica implements Replica {
     this.#journal?.recordCounter('removedTs', ts);
   }
 
-  #executeRequest({ client, op: opaque, bytes }: ClientRequest): NodeOutcome {
+  /** Applies a request at once. Unlike `submit`, it sends no response, and its outcome may not be durable yet. */
+  execute({ client, op: opaque, bytes }: ClientRequest): NodeOutcome {
     const op = opaque as NodeOperation;
     switch (op.type) {
       case 'set_mode':
@@ -458,10 +486,10 @@ export class ConflictStoreReplica implements Replica {
       case 'kv_write':
         if (this.#tracksEvents) this.#gossip.prepareWrite(itemId(this.#mode, canonical(op.key)), bytes);
         if (this.#mode === 'vv') return this.#writeVersion('write_ok', client, op, bytes);
-        return this.#putEntry('write_ok', op.key, false, op.value);
+        return this.#putEntry('write_ok', op);
       case 'kv_delete':
         if (this.#mode === 'vv') return this.#deleteVersions('kv_delete_ok', client, op.key, op.context);
-        return this.#putEntry('kv_delete_ok', op.key, true, null);
+        return this.#putEntry('kv_delete_ok', op);
       case 'kv_read':
         return this.#mode === 'vv' ? this.#readSiblings('kv_read_ok', op.key) : this.#readEntry(op.key);
       case 'vv_write':
@@ -475,9 +503,14 @@ export class ConflictStoreReplica implements Replica {
     }
   }
 
-  #putEntry(reply: 'write_ok' | 'kv_delete_ok', key: Json, deleted: boolean, value: Json): NodeOutcome {
-    const name = canonical(key);
-    const ts = this.#timestamps.issue(this.#ports.wallMs(), () => this.entry(name));
+  #putEntry(reply: 'write_ok' | 'kv_delete_ok', op: EntryChange): NodeOutcome {
+    const name = canonical(op.key);
+    const deleted = op.type === 'kv_delete';
+    const value = deleted ? null : op.value;
+    const nowMs = this.#ports.wallMs();
+    const ts = op.isInSession
+      ? this.#timestamps.issueAbove(nowMs, this.entry(name))
+      : this.#timestamps.issue(nowMs, () => this.entry(name));
     this.#journal?.recordCounter('lastTs', this.#timestamps.lastTs);
     if (!this.#tracksEvents) this.#registers.put(name, { ts, deleted, value });
     else {
@@ -510,7 +543,10 @@ export class ConflictStoreReplica implements Replica {
   ): NodeOutcome {
     const name = canonical(key);
     const { lineage } = this.metadata.value;
-    const refusal = checkWriteLimits(this.versions(name), bytes, context, this.#nodeCount, lineage);
+    const versions = this.versions(name);
+    const refusal =
+      this.#checkContext(versions, context) ??
+      checkWriteLimits(versions, bytes, context, this.#nodeCount, lineage);
     if (refusal !== null) return refusal;
     this.#beginWriting();
     return { type: 'versioned', reply, vc: this.#registers.write(name, value, context, client) };
@@ -518,11 +554,16 @@ export class ConflictStoreReplica implements Replica {
 
   #deleteVersions(reply: WriteReplyType, client: string, key: Json, context: VectorPairs): NodeOutcome {
     const name = canonical(key);
-    const refusal = checkContextLimit(this.versions(name), context, this.#nodeCount);
+    const refusal = this.#checkContext(this.versions(name), context);
     if (refusal !== null) return refusal;
     this.#beginWriting();
     const vc = this.#registers.remove(name, context, client);
     return { type: 'versioned', reply, vc };
+  }
+
+  /** The contexts of a node that signs them name only real writers, so they need no limit. */
+  #checkContext(versions: Versions, context: VersionVector): NodeOutcome | null {
+    return this.#secret === undefined ? checkContextLimit(versions, context, this.#nodeCount) : null;
   }
 
   #readSiblings(reply: 'kv_read_ok' | 'vv_read_ok', key: Json): NodeOutcome {

@@ -18,7 +18,6 @@ import { type ActorStep, ChartActor, emit, listen } from '../../runtime/chart-ac
 import type { Timers } from '../../runtime/ports.ts';
 import { createStepper } from '../../runtime/step.ts';
 import type { Growth } from '../replica.ts';
-import { AheadOfClock } from './ahead-of-clock.ts';
 import { computeReply, itemBytes, MESSAGE_BYTES, PeerSync, startComparison } from './anti-entropy.ts';
 import { ClusterMetadata } from './cluster-metadata.ts';
 import { hashPosition } from './digest-trie.ts';
@@ -74,7 +73,7 @@ export type GossipHost = {
   summarize(): Pick<Summary, 'isFilled' | 'removedTs'>;
   hasRoomFor(growth: Growth): boolean;
   /** Called when this node has merged every item that a peer had at the time of this summary. */
-  onSync(summary: Summary): void;
+  onSync(summary: Pick<Summary, 'removedTs'>): void;
   /** Whether this node agrees to the removal of a tombstone that is old enough. */
   mayDrop(item: Item): boolean;
   /**
@@ -141,7 +140,6 @@ export class Gossip {
   readonly metadata: ClusterMetadata;
   readonly clock: NodeClock;
   readonly receipts: Receipts;
-  readonly aheadOfClock = new AheadOfClock();
   readonly #host: GossipHost;
   readonly #steps: Subject<ActorStep>;
   /** The other members, and the nodes outside the membership that have contacted this one. */
@@ -206,8 +204,6 @@ export class Gossip {
   start(): void {
     this.#scheduleSweep();
     this.#startedMs = this.#host.nowMs();
-    // The disk does not record which items were ahead.
-    if (this.items.size > 0 && this.#otherMembers.length > 0) this.aheadOfClock.add(null, this.#startedMs);
     this.#applyMembers();
   }
 
@@ -231,13 +227,6 @@ export class Gossip {
   /** This node and each other member have exchanged all items that they had before this monotonic time. */
   get syncedAtMs(): number {
     return Math.min(...this.#otherMembers.map((name) => this.#peers.get(name)!.syncedAtMs));
-  }
-
-  /** Whether this node is full or refilling, and so completes no sync soon, while a peer can serve its clients. */
-  get isSyncDelayed(): boolean {
-    const peers = this.progress.filter(({ contact }) => contact === 'reachable');
-    if (this.#isFull) return peers.some(({ space }) => space === 'free');
-    return this.#lacksData && peers.some(({ synced, size }) => synced === null && size > 0);
   }
 
   /** The state of the exchange with each other member. */
@@ -459,7 +448,7 @@ export class Gossip {
       peer.wasDeclined = true;
       return this.#handleResponse(peer, rest);
     }
-    this.#merge(rest, false);
+    this.#merge(rest);
     if (rest.type === 'gossip.compare') this.#postponeRound(peer);
   }
 
@@ -514,7 +503,8 @@ export class Gossip {
         return this.#handleHello(peer, message);
       case 'gossip.synced':
         peer.comparedMs = this.#host.nowMs();
-        return this.clock.advance(message.clock);
+        this.clock.advance(message.clock);
+        return this.#host.onSync(message);
       case 'gossip.push':
         this.#handlePush(peer, message);
         if (message.receipt !== undefined)
@@ -547,7 +537,7 @@ export class Gossip {
   #handlePush(peer: Peer, message: MessageOf<'gossip.push'>): void {
     const { span } = message;
     const isInClock = span !== undefined && this.#continuesClock(peer, span);
-    this.#merge(message, isInClock);
+    this.#merge(message);
     if (isInClock) this.clock.advance(span.to);
   }
 
@@ -575,7 +565,7 @@ export class Gossip {
   /** Merges the items of one step of a round, and computes the next step. */
   #compare(message: MessageOf<'gossip.compare' | 'gossip.differ'>): { found: Findings; received: number } {
     const previousCorrectionCount = this.#correctionCount;
-    const received = this.#merge(message, false);
+    const received = this.#merge(message);
     const found = computeReply(this.items, message, message.round);
     // The push of a correction may be lost, so the sync needs another round.
     return {
@@ -640,31 +630,23 @@ export class Gossip {
     peer.patience = 1;
     peer.comparedMs = this.#host.nowMs();
     peer.syncedAtMs = sync.startedAtMs;
-    this.aheadOfClock.clearBefore(this.syncedAtMs);
     if (peer.synced !== 'filled') peer.synced = sync.peerSummary.isFilled ? 'filled' : 'unfilled';
     this.clock.advance(sync.peerSummary.clock);
     this.#host.onSync(sync.peerSummary);
-    if (!this.clock.covers(sync.peerSummary.clock, sync.clock))
-      this.#send(peer, { type: 'gossip.synced', clock: sync.clock });
+    if (this.clock.covers(sync.peerSummary.clock, sync.clock)) return;
+    const { removedTs } = this.#host.summarize();
+    this.#send(peer, { type: 'gossip.synced', clock: sync.clock, removedTs });
   }
 
-  /**
-   * Merges the items in a peer's message, and returns the number of local items that changed.
-   * @param isInClock whether the message also advances the clock by the events of these items
-   */
-  #merge({ items, from }: Pick<MessageOf<'gossip.push'>, 'items' | 'from'>, isInClock: boolean): number {
+  /** Merges the items in a peer's message, and returns the number of local items that changed. */
+  #merge({ items, from }: Pick<MessageOf<'gossip.push'>, 'items' | 'from'>): number {
     let changedItemCount = 0;
     this.#isMerging = true;
     for (const item of items.map(unpackItem)) {
       const id = buildItemId(item);
       const before = this.items.text(id);
       this.#host.merge(item, from);
-      const after = this.items.text(id);
-      if (!isInClock && after !== before) this.aheadOfClock.add(id, this.#host.nowMs());
-      // A sync often overtakes the push of a busy key.
-      if (isInClock && this.aheadOfClock.has(id) && serializeItem(item) === after)
-        this.aheadOfClock.delete(id);
-      if (after !== before) changedItemCount += 1;
+      if (this.items.text(id) !== before) changedItemCount += 1;
       else if (this.items.isSyncStopped(id) && serializeItem(item) !== before)
         this.#tombstones.restartCollection(id);
     }

@@ -1,7 +1,7 @@
 import { LRUCache } from 'lru-cache';
 import type { VectorEntry, VersionVector } from '../../../machines/clocks/version-vector.ts';
 import { nextTimestamp } from '../../../machines/clocks/wall.ts';
-import type { Metadata } from '../../../machines/gossip/messages.ts';
+import type { Metadata, SigningKeys } from '../../../machines/gossip/messages.ts';
 import { fromJson, type Json } from '../../../machines/json.ts';
 import { type Lineage, NO_LINEAGE } from '../../../machines/register/lineage.ts';
 import type { LwwEntry } from '../../../machines/register/lww-entry.ts';
@@ -25,7 +25,9 @@ export type StoreCounters = {
   /** A number that increases on every restart. Peers use it to reject stale messages (see link.ts). */
   readonly epoch: number;
   /** The id and the members of the cluster; null until the node has learnt the id. */
-  readonly cluster: Omit<Metadata, 'lineage'> | null;
+  readonly cluster: Pick<Metadata, 'id' | 'memberships'> | null;
+  /** The signing keys of the cluster's metadata; null if it has none. */
+  readonly signingKeys: SigningKeys | null;
   /** The events that this node has merged (see node-clock.ts). */
   readonly clock: VersionVector;
   /** Whether the node has caught up with its cluster since it started empty (see readiness.ts). */
@@ -107,7 +109,8 @@ export class ItemJournal implements ItemTexts {
   }
 
   /** Records the parts of the cluster's metadata that have changed. */
-  recordMetadata({ id, memberships, lineage }: Metadata, before: Metadata): void {
+  recordMetadata({ id, memberships, lineage, signingKeys }: Metadata, before: Metadata): void {
+    if (signingKeys !== undefined) this.recordCounter('signingKeys', signingKeys);
     if (id !== null) this.recordCounter('cluster', { id, memberships });
     for (const [name, parent] of Object.entries(lineage)) {
       if (!Object.hasOwn(before.lineage, name)) this.set(LINEAGE_ID_PREFIX + name, JSON.stringify(parent));
@@ -168,6 +171,7 @@ export function restoreCounters(
       counters.epoch === undefined ? 1 : chooseEpochAfter(counters.epoch, incarnationId),
     ),
     cluster: counters.cluster ?? null,
+    signingKeys: counters.signingKeys ?? null,
     clock: counters.clock ?? [],
     isFilled: counters.isFilled ?? false,
   };
@@ -225,6 +229,15 @@ export class Timestamps {
     }
     this.#lastTs = Math.max(ts, this.#lastTs ?? 0);
     return ts;
+  }
+
+  /**
+   * Returns the timestamp for a write of a session. It is also higher than that of the key's entry, or of any removed
+   * tombstone if the key has none. The excess over the wall clock affects no other write.
+   */
+  issueAbove(nowMs: number, entry: LwwEntry | null): number {
+    const ts = this.issue(nowMs, () => entry);
+    return Math.max(ts, nextTimestamp(nowMs, entry?.ts ?? this.#removedTs));
   }
 
   /** Records that a tombstone was garbage-collected, so that later writes to its key still get higher timestamps. */

@@ -24,7 +24,7 @@ export const MAX_SIBLINGS = 100;
 export const VERSIONS_LIMIT_BYTES = 16 * 1024 * 1024 - 64 * 1024;
 
 /**
- * The maximum number of distinct writers in a key's version vectors. A write is rejected if its causal context would
+ * The maximum number of distinct writers in a key's version vectors. A write is rejected if its unsigned context would
  * push the key over this limit.
  */
 export const MAX_ACTORS = 1000;
@@ -75,8 +75,6 @@ export function checkWriteLimits(
   nodeCount: number,
   lineage = NO_LINEAGE,
 ): ErrorOutcome | null {
-  const refusal = checkContextLimit(versions, context, nodeCount);
-  if (refusal !== null) return refusal;
   const contextCounts = new Map(context);
   const wildcards = context.filter(([actor]) => isWildcard(actor));
   const isKept = ({ actor, count }: Versions[number]): boolean =>

@@ -1,5 +1,6 @@
 import type { Subject } from 'rxjs';
 import type { VersionVector } from '../../../machines/clocks/version-vector.ts';
+import { parseActor } from '../../../machines/register/lineage.ts';
 import {
   type TokenVerdict,
   type TokenWaitEvent,
@@ -8,10 +9,9 @@ import {
 import { type ActorStep, ChartActor, emit, listen } from '../../runtime/chart-actor.ts';
 import { createStepper } from '../../runtime/step.ts';
 import type { Gossip, GossipHost } from './gossip.ts';
-import { findIssuer, isMarker } from './session-tokens.ts';
 
 const stepper = createStepper(tokenWaitMachine);
-const initialSnapshot = stepper.start({ mayWait: true, needsSync: false }).snapshot;
+const initialSnapshot = stepper.start({ mayWait: true }).snapshot;
 
 /** The number of missing events that a node remembers. Forgetting one only delays the verdict `lost`. */
 const MAX_MISSED_EVENTS = 1000;
@@ -60,11 +60,12 @@ export class TokenWaits {
       done(effect.verdict);
     });
     const isCutOff = this.#gossip.progress.some(
-      ({ name, contact }) => contact === 'unreachable' && missing.some((event) => findIssuer(event) === name),
+      ({ name, contact }) =>
+        contact === 'unreachable' && missing.some(([actor]) => parseActor(actor)?.node === name),
     );
     const mayWait = hasTime && !isCutOff;
     this.#waits.add(wait);
-    actor.resume(stepper.at(initialSnapshot, { mayWait, needsSync: missing.some(isMarker) }));
+    actor.resume(stepper.at(initialSnapshot, { mayWait }));
     wait.send({ type: 'wait.began', isLost: !mayWait && this.#areLost(missing) });
   }
 

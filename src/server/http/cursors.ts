@@ -1,6 +1,7 @@
-import { createHash, createHmac, scrypt, timingSafeEqual } from 'node:crypto';
+import { createHash, scrypt } from 'node:crypto';
 import type { IncomingMessage } from 'node:http';
 import { LRUCache } from 'lru-cache';
+import { computeHmac, isSameSignature } from '../util/hmac.ts';
 import type { Cursor } from './headers.ts';
 
 /**
@@ -45,17 +46,14 @@ export class Cursors {
   async open(request: IncomingMessage, name: string): Promise<ActorCursors> {
     const key = await this.#deriveKey();
     const reader = hashClient(request, name);
-    const sign = (index: number) => {
-      const digest = createHmac('sha256', key).update(`${index} ${name}`).digest();
-      return `${ZEROS}${digest.readBigUInt64BE()}`;
-    };
+    const sign = (index: number) => `${ZEROS}${computeHmac(key, `${index} ${name}`).readBigUInt64BE()}`;
     const firstSeen = () => this.#firstSeen.get(reader) ?? Number.POSITIVE_INFINITY;
     return {
       issue: (index, written = index) => {
         if (written < firstSeen()) this.#firstSeen.set(reader, written);
         return `${index}.${sign(index)}`;
       },
-      hasSeen: ({ index, signature }) => isEqual(signature, sign(index)) || index >= firstSeen(),
+      hasSeen: ({ index, signature }) => isSameSignature(signature, sign(index)) || index >= firstSeen(),
     };
   }
 
@@ -82,8 +80,4 @@ export function hashClient(
   return createHash('sha256')
     .update(JSON.stringify([name, socket.remoteAddress, credentials]))
     .digest('base64');
-}
-
-function isEqual(given: string, expected: string): boolean {
-  return given.length === expected.length && timingSafeEqual(Buffer.from(given), Buffer.from(expected));
 }

@@ -118,7 +118,8 @@ export const HEADERS = {
   'If-Match': 'Only if the latest change has this ETag',
   'If-None-Match': '`*`: only if it does not exist',
   'Actorum-Index': 'Any node that has applied this index may respond',
-  'Actorum-Session': 'The same header of an earlier response. Only a node that has seen this token responds',
+  'Actorum-Session':
+    'The same header from the response to the latest write, or `0` for a new session. Only a node that has the writes of this session responds',
   'Actorum-Context':
     'The `context` of a response about this key. The change replaces the versions that it has seen',
 } as const;

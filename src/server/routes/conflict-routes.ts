@@ -3,6 +3,7 @@ import type { VersionVector } from '../../../machines/clocks/version-vector.ts';
 import type { StoreOperation } from '../../../machines/conflict-store/operations.ts';
 import { ERROR } from '../../../machines/error-codes.ts';
 import { read } from '../../../machines/register/versions.ts';
+import type { ClockToken } from '../../../machines/session/token.ts';
 import { SESSION } from '../../client/wire/sessions.ts';
 import { monotonicMs } from '../../host/clock.ts';
 import { OVERLOADED_ERROR } from '../../replica/gossip/conflict-store-replica.ts';
@@ -16,6 +17,7 @@ import { addClientResource, type Handler, type RouteContext } from '../http/rout
 import { ENVELOPE_BYTES, failure, parsePage } from '../http/route-helpers.ts';
 import { QUERIES } from '../http/route-schemas.ts';
 import type { ConflictNode } from '../stores/conflict/conflict-node.ts';
+import { MAX_CONTEXT_BYTES } from '../stores/conflict/contexts.ts';
 import { HttpError, malformed, notSupported, operationFailed, unavailable } from '../util/http-error.ts';
 import { awaitSession, whenDurable } from './conflict-sessions.ts';
 import { addRegisterRoute, type Register } from './register-route.ts';
@@ -46,12 +48,19 @@ const REFUSED_HEADERS = [
   text: `the conflict store does not support ${name}: ${reason}`,
 }));
 
+/** A request that the node may serve. `token` is null without `Actorum-Session`, and empty for a new session. */
+type Call = {
+  readonly request: FastifyRequest;
+  readonly reply: FastifyReply;
+  readonly token: ClockToken | null;
+};
+
 export function addConflictRoutes(routes: RouteContext, node: ConflictNode): void {
   /** Wraps a handler with the header checks and the `authorize` hook. */
   const checked =
     (
       action: `kv.${'read' | 'write' | 'list'}`,
-      handle: (node: ConflictNode, key: string, request: FastifyRequest, reply: FastifyReply) => unknown,
+      handle: (node: ConflictNode, key: string, call: Call) => unknown,
     ): Handler =>
     async (request, reply) => {
       reply.header('actorum-mode', node.mode);
@@ -63,15 +72,8 @@ export function addConflictRoutes(routes: RouteContext, node: ConflictNode): voi
       const needsPeers = action !== 'kv.write' || !node.hasMetCluster;
       if (needsPeers && isMeeting(node.readiness)) await node.waitFor((now) => !isMeeting(now), MEETING_MS);
       checkMembership(node);
-      const token = request.headers[SESSION];
-      if (token && token !== node.latestToken) await awaitSession(node, request);
-      // A handler reads or writes at once, and then waits for the disk. So the token is durable before the response.
-      const shown = isList ? null : key;
-      if (action !== 'kv.write' && node.canCover(shown)) reply.header(SESSION, node.issueToken(shown));
-      const result = handle(node, key, request, reply);
-      // The writes of a batch share a sync of the disk, and after a microtask also their token.
-      if (action === 'kv.write') queueMicrotask(() => reply.header(SESSION, node.issueToken(key)));
-      return result;
+      const token = request.headers[SESSION] ? await awaitSession(node, request) : null;
+      return handle(node, key, { request, reply, token });
     };
   addClientResource(routes, `${PREFIX}*`, {
     GET: checked('kv.read', readKey),
@@ -120,7 +122,7 @@ function checkHeaders({ mode }: ConflictNode, request: FastifyRequest): void {
   if (method !== 'PUT' && method !== 'DELETE') throw notSupported('only PUT and DELETE take Actorum-Context');
 }
 
-async function readKey(node: ConflictNode, key: string, _request: FastifyRequest, reply: FastifyReply) {
+async function readKey(node: ConflictNode, key: string, { reply }: Call) {
   if (node.mode === 'vv') {
     const siblings = readSiblings(node, key);
     if (siblings.values.length === 0) checkCompleteness(node);
@@ -135,26 +137,27 @@ async function readKey(node: ConflictNode, key: string, _request: FastifyRequest
   return reply.type('application/json').send(JSON.stringify(entry.value));
 }
 
-function writeKey(node: ConflictNode, key: string, request: FastifyRequest) {
+function writeKey(node: ConflictNode, key: string, call: Call) {
+  const { request } = call;
   const value = parseBody(request.body);
   const bytes = Buffer.byteLength(request.body as string) + ENVELOPE_BYTES;
   return change(
     node,
-    request,
+    call,
     { type: 'kv_write', key, value, context: parseContext(node, key, request) },
     bytes,
   );
 }
 
-async function deleteKey(node: ConflictNode, key: string, request: FastifyRequest) {
-  const context = parseContext(node, key, request);
-  const deleted = change(node, request, { type: 'kv_delete', key, context }, ENVELOPE_BYTES);
+async function deleteKey(node: ConflictNode, key: string, call: Call) {
+  const context = parseContext(node, key, call.request);
+  const deleted = change(node, call, { type: 'kv_delete', key, context }, ENVELOPE_BYTES);
   if (node.mode === 'lww') return deleted;
   const remaining = read(node.versions(key)).length;
   return { ...(await deleted), remaining };
 }
 
-function listKeys(node: ConflictNode, prefix: string, request: FastifyRequest) {
+function listKeys(node: ConflictNode, prefix: string, { request }: Call) {
   const { limit, after } = parsePage(request);
   const selection = parseFlag(parseQuery(request, QUERIES.conflictKeys).conflicts, 'conflicts')
     ? 'conflicts'
@@ -229,14 +232,15 @@ function parseCopies(node: ConflictNode, request: FastifyRequest): CopyRequest |
 
 async function change(
   node: ConflictNode,
-  request: FastifyRequest,
-  op: StoreOperation & { readonly key: string },
+  { request, reply, token }: Call,
+  op: Extract<StoreOperation, { type: 'kv_write' | 'kv_delete' }> & { readonly key: string },
   bytes: number,
 ) {
   const wanted = parseCopies(node, request);
   const shortage = node.findShortage(op.key, 'value' in op);
   if (shortage !== null) throw unavailable(shortage);
-  const written = node.request(op, bytes);
+  const written = node.request(token === null ? op : { ...op, isInSession: true }, bytes);
+  const newToken = node.issueToken(token ?? []);
   const copied = wanted && node.awaitCopies(op.key, wanted);
   const outcome = await written;
   if (wanted !== null && outcome.type !== 'error') {
@@ -244,6 +248,7 @@ async function change(
     const text = `only ${count} of ${wanted.copies} copies were confirmed in time. The write is on the disk of ${node.id}, and may still reach the others; read the key before you repeat it`;
     if (count !== wanted.copies) throw operationFailed({ code: ERROR.timeout, text });
   }
+  if (outcome.type !== 'error') reply.header(SESSION, newToken);
   if (outcome.type === 'stamped') return { ts: outcome.ts };
   if (outcome.type === 'versioned') return { context: node.encodeContext(op.key, outcome.vc) };
   const isRefused = outcome.type === 'error' && outcome.code === ERROR.temporarilyUnavailable;
@@ -260,10 +265,17 @@ function parseContext(node: ConflictNode, key: string, { headers }: FastifyReque
   const context = headers['actorum-context'];
   if (context === undefined) return [];
   const vector = node.decodeContext(key, String(context));
-  if (vector !== null) return vector;
+  if (typeof vector !== 'string') return vector;
+  if (vector === 'unknown')
+    throw unavailable(
+      `${node.id} cannot verify Actorum-Context until it has met its cluster; ask another node`,
+    );
+  const problem =
+    context.length > MAX_CONTEXT_BYTES
+      ? `has ${context.length} bytes, and the limit is ${MAX_CONTEXT_BYTES}`
+      : `is ${JSON.stringify(context.slice(0, 60))}, which this cluster has not issued for the key ${JSON.stringify(key)}`;
   throw malformed(
-    `Actorum-Context is ${JSON.stringify(context.slice(0, 60))}, which is not a context of the key ${JSON.stringify(key)} ` +
-      'in this cluster; read the key, and send the "context" from that response unchanged',
+    `Actorum-Context ${problem}; read the key again, and send the "context" from that response unchanged`,
   );
 }
 

@@ -1,6 +1,6 @@
 import type { FastifyRequest } from 'fastify';
 import { ERROR } from '../../../machines/error-codes.ts';
-import { isOtherCluster, parseToken } from '../../../machines/session/token.ts';
+import { type ClockToken, formatToken, parseToken } from '../../../machines/session/token.ts';
 import { describeRefusedToken, LEAST_TIME_TO_WAIT_MS, SESSION } from '../../client/wire/sessions.ts';
 import { monotonicMs } from '../../host/clock.ts';
 import { parseDeadline } from '../http/deadlines.ts';
@@ -9,31 +9,34 @@ import type { ConflictNode } from '../stores/conflict/conflict-node.ts';
 import { HttpError, tokenRefused } from '../util/http-error.ts';
 
 /**
- * Waits until a node of the conflict store has seen the token in `Actorum-Session`.
+ * Verifies the token in `Actorum-Session`, and waits until a node of the conflict store has its writes.
  * @throws HttpError 400 if the token is malformed, 410 if no node will ever see it, and 503 if another node may have
  */
-export async function awaitSession(node: ConflictNode, request: FastifyRequest): Promise<void> {
+export async function awaitSession(node: ConflictNode, request: FastifyRequest): Promise<ClockToken> {
   const text = String(request.headers[SESSION]);
   const token = parseToken(text);
   const quote = () => JSON.stringify(text.slice(0, 60));
-  if (token === 0) return;
+  if (token === 0) return [];
   if (token === null) {
     const problem = describeRefusedToken(`${quote()} in Actorum-Session is malformed`);
     throw new HttpError(400, ERROR.malformedRequest, problem, {}, { newToken: '0' });
   }
-  if (typeof token === 'number' || isOtherCluster(token.cluster, node.clusterId ?? ''))
-    throw tokenRefused(`${quote()} was not issued by this cluster`, '0');
+  if (typeof token === 'number') throw tokenRefused(`${quote()} was not issued by this cluster`, '0');
+  const verifications = token.map((event) => node.verifyEvent(event));
+  if (verifications.includes('wrong')) {
+    const rest = token.filter((_, i) => verifications[i] !== 'wrong');
+    throw tokenRefused(`${quote()} was not issued by this cluster`, formatToken(rest));
+  }
   const hasTime = parseDeadline(request) - monotonicMs() >= LEAST_TIME_TO_WAIT_MS;
-  const verdict = await node.awaitToken(token.events, hasTime);
-  if (verdict === 'covered') return;
+  const verdict = verifications.includes('unknown') ? 'behind' : await node.awaitToken(token, hasTime);
+  if (verdict === 'covered') return token;
   if (verdict === 'behind') {
     const problem = `${node.id} has not received all writes of this session; ask another node, or try again later`;
     throw new HttpError(503, ERROR.temporarilyUnavailable, problem, { 'retry-after': '1' }, { behind: true });
   }
-  const newToken = await whenDurable(node, '', node.issueToken(null));
   throw tokenRefused(
     `${quote()} names writes that no member has, for example because a disk was lost`,
-    newToken,
+    node.omitMissing(token),
   );
 }
 

@@ -50,8 +50,8 @@ export type StoreStats = {
   readonly mostSiblings: number;
   /** The number of tombstones over all nodes: when all nodes agreed, and at the end. */
   readonly tombstones: readonly [agreed: number, end: number];
-  /** How often each session guarantee was checked. */
-  readonly sessionChecks: { readonly [guarantee: string]: number };
+  /** How often a node was checked for the writes of a session. */
+  readonly sessionChecks: number;
 };
 export type StoreSimulationResult = RunResult<StoreStats>;
 
@@ -73,6 +73,7 @@ export class ConflictStoreRun extends SimulatedRun<StoreStats> implements Cluste
   #hasWarned = false;
 
   protected override *recover(): Phase {
+    this.#sessions.stop();
     yield* this.#converge();
     this.#tombstones[0] = this.#countTombstones();
     if (this.#hasWarned) this.#excuseReturnedWrites();
@@ -103,23 +104,19 @@ export class ConflictStoreRun extends SimulatedRun<StoreStats> implements Cluste
 
   protected override figures(): readonly Figure[] {
     const { mostSiblings, tombstones, sessionChecks } = this.stats();
-    const checked = Object.entries(sessionChecks).map(
-      ([name, count]) => `${counted(count, 'check')} of ${name}`,
-    );
     const [agreed, end] = tombstones;
     return [
       ...(this.options.mode === 'vv'
         ? [['siblings', `at most ${counted(mostSiblings, 'value')} under one key`] as const]
         : []),
       ['tombstones', `${formatNumber(agreed)} when the nodes agreed, ${formatNumber(end)} at the end`],
-      ['sessions', checked.join(', ')],
+      ['sessions', `${counted(sessionChecks, 'check')} of read-your-writes`],
     ];
   }
 
   override onStep(host: SimulatedHost, step: ActorStep): void {
     super.onStep(host, step);
     this.#invariants.check(host.name, step);
-    this.#sessions.onStep(host, step);
   }
 
   onStart({ name, node }: SimulatedHost): void {
@@ -129,8 +126,9 @@ export class ConflictStoreRun extends SimulatedRun<StoreStats> implements Cluste
     });
   }
 
-  onCrash({ name }: SimulatedHost): void {
-    this.#invariants.crashed(name);
+  onCrash(host: SimulatedHost): void {
+    this.#invariants.crashed(host.name);
+    this.#sessions.onCrash(host);
   }
 
   protected override onEnd(ended: EndedCall): void {
@@ -138,11 +136,7 @@ export class ConflictStoreRun extends SimulatedRun<StoreStats> implements Cluste
     const { call, outcome, reply, startedMs } = ended;
     if (this.schedule.nowMs >= this.#checkedMs + REPLICATION_CHECK_MS) this.#checkReplication();
     const { operation, node } = call;
-    if (outcome.type === 'ok' && operation.key !== undefined) {
-      const host = this.cluster.hosts.find(({ name }) => name === node)!;
-      const guarantee = operation.saw === undefined ? 'monotonic reads' : 'read-your-writes';
-      this.#sessions.visit(host, canonical(operation.key), guarantee);
-    }
+    if (outcome.type === 'ok') this.#sessions.visit(this.cluster.hosts.find(({ name }) => name === node)!);
     if (outcome.type !== 'ok' || operation.saw === undefined || typeof reply === 'string') return;
     const vc = new Map(Object.entries((reply.vc ?? {}) as { readonly [writer: string]: number }));
     const { key, value } = operation;

@@ -1,125 +1,145 @@
 import { invariant } from '../../../machines/assert.ts';
 import type { VersionVector } from '../../../machines/clocks/version-vector.ts';
-import type { Mode } from '../../../machines/conflict-store/operations.ts';
-import { itemId } from '../../../machines/gossip/messages.ts';
-import { type Json, sameJson } from '../../../machines/json.ts';
-import type { Lineage } from '../../../machines/register/lineage.ts';
-import { compareEntries, type LwwEntry } from '../../../machines/register/lww-entry.ts';
-import { merge, read, type Versions } from '../../../machines/register/versions.ts';
-import { type ClockToken, parseToken } from '../../../machines/session/token.ts';
+import type { Mode, StoreOperation } from '../../../machines/conflict-store/operations.ts';
+import { canonical, type Json, sameJson } from '../../../machines/json.ts';
+import { eventOf, read } from '../../../machines/register/versions.ts';
 import type { ConflictStoreReplica } from '../../replica/gossip/conflict-store-replica.ts';
-import type { ActorStep } from '../../runtime/chart-actor.ts';
 import type { SimulatedHost } from './host.ts';
 
 const SESSIONS = 3;
-/** The number of its latest operations that a session checks at each node. */
-const CHECKED_OPERATIONS = 2;
-/** One visit in so many may wait. More would start so many syncs that they could hide a fault of the periodic ones. */
-const WAITS_EVERY = 8;
+/** With several keys, a session still needs its earlier writes after a later one at another node. */
+const KEYS_PER_SESSION = 2;
+/** A session takes a turn after so many operations of the clients. */
+const VISITS_EVERY = 4;
+/** One turn in so many may wait. More would start so many syncs that they could hide a fault of the periodic ones. */
+const WAITS_EVERY = 4;
+const DELETES_EVERY = 3;
+const WRITE_BYTES = 100;
 
-type Guarantee = 'read-your-writes' | 'monotonic reads';
-/** Both registers of a key. A run uses only one of them. */
-type KeyState = { readonly entry: LwwEntry | null; readonly versions: Versions };
-type Observation = { readonly name: string; readonly state: KeyState; readonly guarantee: Guarantee };
-type Session = { readonly events: VersionVector; readonly observations: readonly Observation[] };
-
-const NEW_SESSION: Session = { events: [], observations: [] };
+type Session = {
+  readonly name: string;
+  /** The session's token, without signatures. */
+  events: VersionVector;
+  writeCount: number;
+  /** What the session has last written to each of its keys: one value, or none after a deletion. */
+  readonly values: Map<string, readonly Json[]>;
+  /** The node that has the session's open request. */
+  busyAt: SimulatedHost | null;
+};
 
 /**
- * Checks read-your-writes and monotonic reads on the conflict store. Maelstrom's messages have no tokens, so a few
- * sessions follow the clients from node to node, and call the replica as the HTTP routes do. A node that accepts a token
- * must have everything that the session has seen, or what has replaced it.
+ * Checks that sessions of the conflict store read their own writes, and that a later write beats an earlier one.
+ * Maelstrom's messages have no tokens, so a few sessions follow the clients from node to node, as behind a balancer, and
+ * call the replica as the HTTP routes do. Only one session writes each of their keys, so a node that accepts its token
+ * must show exactly its latest write.
  */
 export class SessionChecker {
-  readonly checks: Record<Guarantee, number> = { 'read-your-writes': 0, 'monotonic reads': 0 };
+  checks = 0;
   /** Whether a disk was lost or replaced. Until then, no node may call a token lost. */
   hasLostDisk = false;
   readonly #mode: Mode;
   readonly #hosts: readonly SimulatedHost[];
-  readonly #sessions = Array.from({ length: SESSIONS }, () => NEW_SESSION);
-  /** The tombstones that nodes have removed, by key. All nodes had them, and they explain a missing value. */
-  readonly #removed = new Map<string, KeyState>();
+  #sessionCount = 0;
+  readonly #sessions = Array.from({ length: SESSIONS }, () => this.#startSession());
   #visits = 0;
+  #isStopped = false;
 
   constructor(mode: Mode, hosts: readonly SimulatedHost[]) {
     this.#hosts = hosts;
     this.#mode = mode;
   }
 
-  onStep({ node }: SimulatedHost, { chart, actor, effects }: ActorStep): void {
-    if (chart !== 'tombstone' || !effects.some(({ type }) => type === 'drop') || !node?.storeReplica) return;
-    const name = actor.slice(`tombstone ${itemId(this.#mode, '')}`.length);
-    this.#removed.set(name, this.#readWithRemoved(node.storeReplica, name));
+  /** Ends all writes, so that the nodes can converge. */
+  stop(): void {
+    this.#isStopped = true;
   }
 
-  /** Takes the next session to a node at which a client has just read or written the key `name`. */
-  visit(host: SimulatedHost, name: string, guarantee: Guarantee): void {
+  /** A write with an unknown outcome has no token, so its session cannot tell which value to expect. */
+  onCrash(host: SimulatedHost): void {
+    for (const session of this.#sessions) if (session.busyAt === host) this.#replace(session);
+  }
+
+  /** Called when a node has served a client. The next session may then read and write there. */
+  visit(host: SimulatedHost): void {
     const replica = host.node?.storeReplica;
     if (!host.isRunning || !replica || replica.isAlone) return;
     this.#visits += 1;
-    const number = this.#visits % SESSIONS;
-    const { events, observations: earlier } = this.#sessions[number]!;
-    const serve = (observations: readonly Observation[]) => {
-      for (const observation of observations) this.#check(host.name, replica, observation);
-      if (!replica.tokens.canCover(itemId(this.#mode, name))) return;
-      const token = parseToken(replica.tokens.issue(itemId(this.#mode, name))) as ClockToken;
-      const all = [...observations, { name, state: readState(replica, name), guarantee }];
-      replica.afterDurable(() => {
-        this.#sessions[number] = { events: token.events, observations: all.slice(-CHECKED_OPERATIONS) };
-        this.#checkEverywhere(this.#sessions[number]);
-      });
-    };
+    if (this.#visits % VISITS_EVERY !== 0) return;
+    const turn = this.#visits / VISITS_EVERY;
+    const session = this.#sessions[turn % SESSIONS]!;
+    if (session.busyAt !== null) return;
+    session.busyAt = host;
     host.run(() => {
-      replica.tokenWaits.begin(events, this.#visits % WAITS_EVERY === 0, (verdict) => {
+      replica.tokenWaits.begin(session.events, turn % WAITS_EVERY === 0, (verdict) => {
         invariant(verdict !== 'lost' || this.hasLostDisk, 'a session token is lost only with a disk', () => ({
           node: host.name,
-          events,
+          events: session.events,
         }));
-        // A new session takes the place of a refused one.
-        serve(verdict === 'covered' ? earlier : []);
+        session.busyAt = null;
+        if (verdict === 'lost') this.#replace(session);
+        if (verdict !== 'covered') return;
+        this.#check(host.name, replica, session);
+        if (!this.#isStopped) this.#write(host, replica, session);
       });
       replica.endTurn();
     });
   }
 
+  #startSession(): Session {
+    this.#sessionCount += 1;
+    const name = `session-${this.#sessionCount}`;
+    return { name, events: [], writeCount: 0, values: new Map(), busyAt: null };
+  }
+
+  #replace(session: Session): void {
+    this.#sessions[this.#sessions.indexOf(session)] = this.#startSession();
+  }
+
+  #write(host: SimulatedHost, replica: ConflictStoreReplica, session: Session): void {
+    session.writeCount += 1;
+    const { name, writeCount: value } = session;
+    const key = `${name}/${value % KEYS_PER_SESSION}`;
+    const change = { key, context: replica.versions(canonical(key)).map(eventOf), isInSession: true };
+    const deletes = value % DELETES_EVERY === 0;
+    const op: StoreOperation = deletes
+      ? { type: 'kv_delete', ...change }
+      : { type: 'kv_write', value, ...change };
+    if (replica.execute({ client: name, msgId: value, op, bytes: WRITE_BYTES }).type === 'error') return;
+    const events = replica.addLatestWrite(session.events);
+    session.busyAt = host;
+    replica.afterDurable(() => {
+      session.busyAt = null;
+      session.events = events;
+      session.values.set(key, deletes ? [] : [value]);
+      this.#checkEverywhere(session);
+    });
+  }
+
   /** Checks each node that would accept the token now. A token that misses a write is wrong only until that arrives. */
-  #checkEverywhere({ events, observations }: Session): void {
+  #checkEverywhere(session: Session): void {
     for (const { name, node, isRunning } of this.#hosts) {
       const replica = node?.storeReplica;
-      if (isRunning && replica && events.every((event) => replica.hasSeen(event)))
-        this.#check(name, replica, observations.at(-1)!);
+      if (isRunning && replica && session.events.every((event) => replica.hasSeen(event)))
+        this.#check(name, replica, session);
     }
   }
 
-  #check(node: string, replica: ConflictStoreReplica, { name, state, guarantee }: Observation): void {
-    this.checks[guarantee] += 1;
-    const own = this.#readWithRemoved(replica, name);
-    const shown = listValues(own);
-    const expected = listValues(mergeStates(own, state, replica.metadata.value.lineage));
-    invariant(sameJson(shown, expected), `sessions have ${guarantee}`, () => ({
-      node,
-      key: name,
-      shown,
-      expected,
-    }));
+  #check(node: string, replica: ConflictStoreReplica, { values }: Session): void {
+    for (const [key, expected] of values) {
+      const shown = this.#listValues(replica, canonical(key));
+      this.checks += 1;
+      invariant(sameJson(shown, expected), 'a session reads its latest write', () => ({
+        node,
+        key,
+        shown,
+        expected,
+      }));
+    }
   }
 
-  #readWithRemoved(replica: ConflictStoreReplica, name: string): KeyState {
-    const state = readState(replica, name);
-    const removed = this.#removed.get(name);
-    return removed === undefined ? state : mergeStates(state, removed, replica.metadata.value.lineage);
+  #listValues(replica: ConflictStoreReplica, name: string): Json[] {
+    if (this.#mode === 'vv') return read(replica.versions(name)).map(({ value }) => value);
+    const entry = replica.entry(name);
+    return entry?.deleted === false ? [entry.value] : [];
   }
-}
-
-function readState(replica: ConflictStoreReplica, name: string): KeyState {
-  return { entry: replica.entry(name), versions: replica.versions(name) };
-}
-
-function mergeStates(a: KeyState, b: KeyState, lineage: Lineage): KeyState {
-  const keepsFirst = b.entry === null || (a.entry !== null && compareEntries(a.entry, b.entry) >= 0);
-  return { entry: keepsFirst ? a.entry : b.entry, versions: merge(a.versions, b.versions, lineage) };
-}
-
-function listValues({ entry, versions }: KeyState): Json[] {
-  return entry?.deleted === false ? [entry.value] : read(versions).map(({ value }) => value);
 }

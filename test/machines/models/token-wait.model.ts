@@ -9,7 +9,7 @@ const BOTH = [true, false];
 
 const model: Model<Machine> = {
   machine: tokenWaitMachine,
-  inputs: BOTH.flatMap((mayWait) => BOTH.map((needsSync) => ({ mayWait, needsSync }))),
+  inputs: BOTH.map((mayWait) => ({ mayWait })),
   events({ value, status }): TokenWaitEvent[] {
     if (status !== 'active') return [];
     if (value === 'checking') return BOTH.map((isLost) => ({ type: 'wait.began', isLost }));
@@ -22,8 +22,8 @@ const FOR_PUSH = [{ type: 'timer.set', timer: 'wait', ms: 100 }];
 const FOR_SYNC = [{ type: 'timer.set', timer: 'wait', ms: 250 }, { type: 'sync' }];
 
 /** A request is served only when its token is covered, and refused only after all waits that could help. */
-const reference: Reference<Machine> = ({ mayWait, needsSync }) => {
-  const waits = mayWait ? [FOR_PUSH, FOR_SYNC].slice(Number(needsSync)) : [];
+const reference: Reference<Machine> = ({ mayWait }) => {
+  const waits = mayWait ? [FOR_PUSH, FOR_SYNC] : [];
   return ({ event, after, effects }) => {
     const wait = event.type === 'token.covered' ? undefined : waits.shift();
     const verdict = event.type === 'token.covered' ? 'covered' : event.isLost ? 'lost' : 'behind';
@@ -34,7 +34,7 @@ const reference: Reference<Machine> = ({ mayWait, needsSync }) => {
 
 export const tokenWaitTests = chartTests<Machine>({
   machine: tokenWaitMachine,
-  worlds: [{ model, states: 17 }],
+  worlds: [{ model, states: 9 }],
   walks: [{ model, seed: 5, count: 10, steps: 4 }],
   reference,
 });

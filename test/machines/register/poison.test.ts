@@ -62,20 +62,6 @@ describe('a context with events that never existed', () => {
     },
   );
 
-  it.each(HUGE)(
-    'with a wildcard %i too high: hides no write of its owner, before or after it arrives',
-    (ahead) => {
-      const forged = lie(BLIND, [['n1@a/*', Math.min(1 + ahead, MAX_COUNT)]]);
-      for (const at of [0, 1]) {
-        let world = act(act(newWorld(2, true), 'write', 0, BLIND), 'write', at, forged);
-        world = converge(act(converge(world), 'write', 0, BLIND));
-        for (const node of world.replicas) expect(new Set(alive(node))).toEqual(new Set([0, 1, 2]));
-        world = converge(act(world, 'write', 1, observationAt(world, 1)));
-        for (const node of world.replicas) expect(alive(node)).toEqual([3]);
-      }
-    },
-  );
-
   it('removes no value at the owner when another client reads it and sends it back', () => {
     let world = act(newWorld(2), 'write', 0, BLIND);
     const [[actor] = expect.fail('no event')] = vectorAt(world, 0, 0);

@@ -44,11 +44,9 @@ describe('the size of a key', () => {
     expect(refusal?.text).toMatch(
       /^"context" names 991 actors that this node does not know, and the key has 10;/,
     );
-    expect(checkWriteLimits(known, 100, [...covering(known), ...unknown(MAX_ACTORS)], NODES)).toEqual(
-      checkContextLimit(known, [...covering(known), ...unknown(MAX_ACTORS)], NODES),
-    );
     // After a long partition a key may have more. A client that has read it can resolve the conflict.
     const many = siblings(MAX_ACTORS + 1, 1);
+    expect(checkContextLimit(many, covering(many), NODES)).toBeNull();
     expect(checkWriteLimits(many, 100, covering(many), NODES)).toBeNull();
   });
 

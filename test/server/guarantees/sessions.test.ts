@@ -75,11 +75,10 @@ describe.each(['lww', 'vv'])('the conflict store in mode %s', (mode) => {
 });
 
 describe('a session of the conflict store', () => {
-  it('never goes back, and writes only where it can read', async () => {
+  it('writes only where it can read', async () => {
     const { cluster, via } = await startPartitioned('vv');
-    await cluster.ask('n1', 'PUT', '/kv/cart', 'milk');
     const session = via('n1').session();
-    await session.get('cart');
+    await session.put('cart', 'milk');
     via('n2');
     await expect(session.get('cart', { deadlineMs: 700 })).rejects.toMatchObject({ applied: false });
     const refusal = await cluster.ask('n2', 'PUT', '/kv/note', 1, { 'actorum-session': session.token });
@@ -88,21 +87,62 @@ describe('a session of the conflict store', () => {
     await session.put('note', 1);
     expect(await via('n2').session().list()).toEqual([]);
     const both = open([cluster.url('n1'), cluster.url('n2')]);
-    await cluster.ask('n2', 'PUT', '/kv/cart', 'tea');
     const other = via('n2').session();
-    await other.get('cart');
+    await other.put('cart', 'tea');
     const reads = [session, other].map(({ token }) => both.session(token).get('cart'));
     expect(await Promise.all(reads)).toMatchObject([{ value: 'milk' }, { value: 'tea' }]);
   });
 
-  it('passes over a node that cannot cover a read with a token', async () => {
+  it('is served on both sides of a partition as long as it only reads', async () => {
     const { cluster, via } = await startPartitioned('vv');
-    await cluster.ask('n1', 'PUT', '/kv/cart', 'milk');
-    vi.spyOn(ConflictNode.prototype, 'canCover').mockImplementation(function (this: ConflictNode) {
-      return this.id !== 'n1';
+    for (const id of ['n1', 'n2']) await cluster.ask(id, 'PUT', '/kv/cart', id);
+    const session = via('n1', 'n2').session();
+    await Promise.all([session.get('cart'), session.list()]);
+    expect(session.token).toBe('0');
+    for (const id of ['n1', 'n2']) expect((await via(id).session(session.token).get('cart')).value).toBe(id);
+  });
+
+  it('keeps both of two concurrent writes at different nodes', async () => {
+    const { cluster, via, heal } = await startPartitioned('lww');
+    await via('n1').get('a');
+    const session = via('n1', 'n2').session();
+    await Promise.all([session.put('a', 1, { copies: 1 }), session.put('b', 2, { copies: 1 })]);
+    const headers = { 'actorum-session': session.token, 'actorum-timeout-ms': '900' };
+    for (const id of ['n1', 'n2'])
+      expect((await cluster.ask(id, 'GET', '/kv', undefined, headers)).status).toBe(503);
+    heal();
+    expect(await session.list()).toMatchObject([{ value: 1 }, { value: 2 }]);
+  });
+
+  it('overwrites and deletes a value from a faster clock, unlike a write without a token', async () => {
+    const cluster = await EmbeddedCluster.plan(['n1', 'n2']);
+    await Promise.all([
+      cluster.run('n1', ...conflictStore('lww'), '--clock-offset-ms', '3600000'),
+      cluster.run('n2', ...conflictStore('lww')),
+    ]);
+    await Promise.all(['n1', 'n2'].map((id) => cluster.ready(id)));
+    const first = open(cluster.url('n1')).session();
+    for (const key of ['own', 'foreign', 'plain']) await first.put(key, 'old');
+    const session = open(cluster.url('n2')).session(first.token);
+    await session.delete('own');
+    expect((await session.get('own')).value).toBeUndefined();
+    await session.put('own', 'new');
+    expect(session.token).toMatch(/^n1@[^~]+~n2@[^~]+~$/);
+    await open(cluster.url('n2')).session().put('foreign', 'new');
+    await cluster.ask('n2', 'PUT', '/kv/plain', 'new');
+    expect((await session.list()).map(({ value }) => value)).toEqual(['new', 'new', 'old']);
+  });
+
+  it('reports a proxy that removes its token', async () => {
+    const cluster = await EmbeddedCluster.start(['n1'], ...conflictStore('lww'));
+    const client = open(cluster.url('n1'), {
+      async fetch(url, init) {
+        const response = await fetch(url, init);
+        const headers = [...response.headers].filter(([name]) => name !== 'actorum-session');
+        return new Response(response.body, { status: response.status, headers });
+      },
     });
-    expect(await via('n1').get('cart')).toMatchObject({ value: 'milk', stale: true });
-    expect(await via('n1', 'n2').session().list()).toEqual([]);
+    await expect(client.session().put('x', 1)).rejects.toThrow('configure the proxy');
   });
 
   it('reports a write that was lost with its disk, and then continues', async () => {
@@ -129,9 +169,17 @@ it.each([
   const counted = vi.fn(fetch);
   const client = open(cluster.url('n1'), { fetch: counted });
   await client.put('x', 1);
-  expect(client.token).toMatch(/^[\w.!@:~-]+$/);
+  expect(client.token).toMatch(/^[\w.@:~-]+$/);
   counted.mockClear();
-  for (const token of ['%', '-1', '1e3', '9'.repeat(16), 'a~n1@a:0~', 'a~\n', `a~${'n1@a:1~'.repeat(1000)}`])
+  for (const token of [
+    '%',
+    '-1',
+    '1e3',
+    '9'.repeat(16),
+    'n1@a:0:k.s~',
+    'n1@a:1:k.s~\n',
+    'n1@a:1:k.s~'.repeat(1000),
+  ])
     await expect(client.session(token).get('x')).rejects.toMatchObject(REFUSED);
   client.session().close();
   await Promise.all(Array.from({ length: 20 }, () => client.session(client.token).get('x')));
@@ -142,8 +190,8 @@ it.each([
     (session: Cluster) => session.get('x', { consistency: 'linearizable' }),
     async (session: Cluster) => (await session.list())[0],
   ];
-  const ahead = client.token.replace(/\d+~?$/, '99$&');
-  for (const token of ['%', '1000', 'other~n1@other:1~', `~n1@a:${'9'.repeat(16)}~`, ahead])
+  const ahead = client.token.replace(/^(?:.*?:)?/, '$&99');
+  for (const token of ['%', '1000', 'n1@other:1:k.s~', `n1@a:${'9'.repeat(16)}:k.s~`, ahead])
     for (const read of reads) {
       const session = open(cluster.url('n1')).session(token);
       await expect(read(session), token).rejects.toMatchObject(REFUSED);
@@ -175,19 +223,16 @@ it('a Raft follower refuses an unissued token, and loses its sessions with its l
   expect((await alone.session().get('flag')).value).toBeUndefined();
 });
 
-it.each(['1000', 'other~n1@other:1~'])(
-  'Raft keeps a write that overtakes the refusal of %s',
-  async (token) => {
-    const cluster = await EmbeddedCluster.start(['n1']);
-    let writtenIndex = 0;
-    const session: Cluster = open(cluster.url('n1'), {
-      async fetch(url, init) {
-        const response = await fetch(url, init);
-        if (init?.method === 'GET') writtenIndex = (await session.put('x', 1)).index;
-        return response;
-      },
-    }).session(token);
-    await expect(session.get('x')).rejects.toMatchObject(REFUSED);
-    expect(session.token).toBe(String(writtenIndex));
-  },
-);
+it.each(['1000', 'n1@other:1:k.s~'])('Raft keeps a write that overtakes the refusal of %s', async (token) => {
+  const cluster = await EmbeddedCluster.start(['n1']);
+  let writtenIndex = 0;
+  const session: Cluster = open(cluster.url('n1'), {
+    async fetch(url, init) {
+      const response = await fetch(url, init);
+      if (init?.method === 'GET') writtenIndex = (await session.put('x', 1)).index;
+      return response;
+    },
+  }).session(token);
+  await expect(session.get('x')).rejects.toMatchObject(REFUSED);
+  expect(session.token).toBe(String(writtenIndex));
+});

@@ -1,6 +1,6 @@
 import { afterEach, describe, expect, it, vi } from 'vitest';
 import { simCommand } from '../../../src/cli/sim.ts';
-import { AheadOfClock } from '../../../src/replica/gossip/ahead-of-clock.ts';
+import { Timestamps } from '../../../src/replica/gossip/item-journal.ts';
 import { TokenWaits } from '../../../src/replica/gossip/token-waits.ts';
 import { readNemesis } from '../../../src/testing/faults/grammar.ts';
 import type { LostWritesResult } from '../../../src/testing/histories/index.ts';
@@ -115,30 +115,32 @@ describe.each(['lww', 'vv'] as const)('sessions in mode %s', (mode) => {
     nodes: 3,
     keys: 1,
     opsPerSecond: 30,
-    nemesis: readNemesis('loss:0.2'),
+    nemesis: readNemesis('loss:0.2,clock-skew:2000@1'),
   });
 
-  it('keep both guarantees while messages are lost', () => {
+  it('read their writes while messages are lost and clocks jump', () => {
     const { failure, stats } = simulateConflictStore(lossy);
     expect(failure, replayCommand(lossy)).toBeNull();
-    expect(Math.min(...Object.values(stats.sessionChecks))).toBeGreaterThan(10);
+    expect(stats.sessionChecks).toBeGreaterThan(10);
   });
 
-  it.each([
-    [
-      'ignores tokens',
-      () =>
-        vi
-          .spyOn(TokenWaits.prototype, 'begin')
-          .mockImplementation((_events, _hasTime, done) => done('covered')),
-    ],
-    ['issues no markers', () => vi.spyOn(AheadOfClock.prototype, 'has').mockReturnValue(false)],
-  ])('fail if a node %s', (_bug, plant) => {
+  const bugs = {
+    'ignores tokens': () =>
+      vi
+        .spyOn(TokenWaits.prototype, 'begin')
+        .mockImplementation((_events, _hasTime, done) => done('covered')),
+    ...(mode === 'lww' && {
+      'stamps their writes with its wall clock': () =>
+        vi.spyOn(Timestamps.prototype, 'issueAbove').mockImplementation((nowMs) => nowMs / 1000),
+    }),
+  };
+
+  it.each(Object.entries(bugs))('fail if a node %s', (_bug, plant) => {
     plant();
     let failure: string | null = null;
     for (let seed = 1; seed <= 30 && failure === null; seed += 1)
       failure = simulateConflictStore({ ...lossy, seed }).failure;
-    expect(failure).toMatch(/sessions have (read-your-writes|monotonic reads)/);
+    expect(failure).toMatch(/a session reads its latest write/);
   });
 });
 

@@ -2,14 +2,14 @@ import { map, type Observable, Subject } from 'rxjs';
 import type { VersionVector } from '../../../../machines/clocks/version-vector.ts';
 import type { Mode, StoreOperation } from '../../../../machines/conflict-store/operations.ts';
 import { ERROR } from '../../../../machines/error-codes.ts';
-import { itemId } from '../../../../machines/gossip/messages.ts';
 import { canonical, fromJson } from '../../../../machines/json.ts';
 import { addParents, prune } from '../../../../machines/register/lineage.ts';
 import type { LwwEntry } from '../../../../machines/register/lww-entry.ts';
 import type { Versions } from '../../../../machines/register/versions.ts';
+import { type ClockToken, formatToken, type SignedEvent } from '../../../../machines/session/token.ts';
 import type { TokenVerdict } from '../../../../machines/session/token-wait.machine.ts';
 import { afterThisTurn, monotonicMs, NamedTimers, sleep, wallMs } from '../../../host/clock.ts';
-import { freshSeed, randomId } from '../../../host/entropy.ts';
+import { freshSeed, randomId, randomSecret } from '../../../host/entropy.ts';
 import { HEAP_LIMIT_BYTES } from '../../../host/heap.ts';
 import type { Line } from '../../../host/lines.ts';
 import { ConflictStoreReplica } from '../../../replica/gossip/conflict-store-replica.ts';
@@ -33,6 +33,8 @@ import { PeerWire } from '../peer-wire.ts';
 import { timed } from '../timed-disk.ts';
 import { decodeContext, encodeContext, type Scope } from './contexts.ts';
 import type { DirectoryLabel } from './directory.ts';
+import { Signer, type Verification } from './signer.ts';
+import { encodeToken, eventsOf, verifyEvent } from './tokens.ts';
 
 export type ConflictSettings = Pick<StoreOptions, 'mode' | 'gossipIntervalMs' | 'tombstoneGraceMs'> & {
   /** Milliseconds to add to the wall clock when timestamping a write. It simulates clock skew. */
@@ -48,6 +50,8 @@ export type ConflictNodeOptions = ConflictSettings & {
    * version vectors) that clients send.
    */
   readonly clusterName: string;
+  /** Whether the node has certificates, tokens or an `authorize` hook. */
+  readonly hasCredentials: boolean;
   readonly storage: OpenedDisk;
   /** Measures and frees the disk space of the data directory. Null or omitted if the storage is in memory. */
   readonly space?: DirectorySpace | null;
@@ -87,7 +91,7 @@ export class ConflictNode {
   readonly #wire: PeerWire;
   readonly #streams = new NodeStreams();
   readonly #timers = new NamedTimers();
-  readonly #clusterName: string;
+  readonly #scope: Scope;
   /** The keys that have a value, in UTF-8 order. The replica keeps its items in the order of their hashes. */
   readonly #keys = sortedMap<string>();
   /** Those of them that have several values. */
@@ -102,7 +106,17 @@ export class ConflictNode {
   #checksInSync = 0;
 
   constructor(options: ConflictNodeOptions) {
-    const { id, nodes, clusterName, storage, space = null, transport, clockOffsetMs, ...settings } = options;
+    const {
+      id,
+      nodes,
+      clusterName,
+      hasCredentials,
+      storage,
+      space = null,
+      transport,
+      clockOffsetMs,
+      ...settings
+    } = options;
     this.id = id;
     this.mode = settings.mode;
     this.#transport = transport;
@@ -119,7 +133,8 @@ export class ConflictNode {
     };
     const { incarnation, store: restored } = storage.restored;
     const hasRoomFor = (growth: Growth) => this.#findShortage(growth, MAX_KEY_BYTES.peers) === null;
-    const store = { ...settings, isServed: true, incarnationId: randomId(), restored, hasRoomFor };
+    const [incarnationId, secret] = [randomId(), randomSecret()];
+    const store = { ...settings, isServed: true, incarnationId, secret, restored, hasRoomFor };
     const replica = new ConflictStoreReplica(
       id,
       nodes,
@@ -128,7 +143,8 @@ export class ConflictNode {
       this.#streams,
     );
     this.#replica = replica;
-    this.#clusterName = clusterName;
+    const signer = new Signer(replica.metadata, { name: incarnationId, secret });
+    this.#scope = { name: clusterName, signer, hasCredentials };
     for (const name of replica.names(this.mode)) this.#index(name, true);
     listen(replica.changes, (item) => {
       const isDeleted = isTombstone(item);
@@ -429,34 +445,26 @@ export class ConflictNode {
   }
 
   /**
-   * Returns the session token for the current state of a key, or of all keys for null. It may not be durable yet: await
-   * a call to `request` before returning it to a client.
+   * Returns a session's token after a write. Call it right after the write's `request`, and use it only if that succeeds.
+   * @param token the verified token of the request
    */
-  issueToken(key: string | null): string {
-    return this.#replica.tokens.issue(this.#toItemId(key));
+  issueToken(token: ClockToken): string {
+    return encodeToken(this.#scope.signer, this.#replica.addLatestWrite(eventsOf(token)), token);
   }
 
-  /** Whether `issueToken` covers a read of this key. */
-  canCover(key: string | null): boolean {
-    return this.#replica.tokens.canCover(this.#toItemId(key));
+  verifyEvent(event: SignedEvent): Verification {
+    return verifyEvent(this.#scope.signer, event);
   }
 
-  #toItemId(key: string | null): string | null {
-    return key === null ? null : itemId(this.mode, canonical(key));
-  }
-
-  get latestToken(): string {
-    return this.#replica.tokens.latest;
-  }
-
-  /** Resolves when this node has seen the events of a session token, or has given up. */
-  awaitToken(events: VersionVector, hasTime: boolean): Promise<TokenVerdict> {
+  /** Resolves when this node has the writes of a verified session token, or has given up. */
+  awaitToken(token: ClockToken, hasTime: boolean): Promise<TokenVerdict> {
     this.#endTurnSoon();
-    return new Promise((resolve) => this.#replica.tokenWaits.begin(events, hasTime, resolve));
+    return new Promise((resolve) => this.#replica.tokenWaits.begin(eventsOf(token), hasTime, resolve));
   }
 
-  get #contextScope(): Scope {
-    return { name: this.#clusterName, id: this.#replica.metadata.value.id };
+  /** Returns the text of a token without the writes that this node lacks. */
+  omitMissing(token: ClockToken): string {
+    return formatToken(token.filter(([actor, count]) => this.#replica.hasSeen([actor, count])));
   }
 
   /**
@@ -464,18 +472,15 @@ export class ConflictNode {
    * client may take it to a node that has not heard of the latest restarts.
    */
   encodeContext(key: string, vector: VersionVector): string {
-    if (vector.length > MAX_EXPANDED_ACTORS) return encodeContext(this.#contextScope, key, vector);
+    if (vector.length > MAX_EXPANDED_ACTORS) return encodeContext(this.#scope, key, vector);
     const { lineage } = this.#replica.metadata.value;
     const withParents = addParents(prune(vector, lineage), lineage);
-    return encodeContext(this.#contextScope, key, addParents(withParents, lineage));
+    return encodeContext(this.#scope, key, addParents(withParents, lineage));
   }
 
-  /**
-   * Decodes a client's context string into a version vector. Returns null if the string was not issued by this cluster
-   * for this key.
-   */
-  decodeContext(key: string, context: string): VersionVector | null {
-    return decodeContext(this.#contextScope, key, context);
+  /** Verifies a client's context, and returns its version vector, or why it has none. */
+  decodeContext(key: string, context: string): ReturnType<typeof decodeContext> {
+    return decodeContext(this.#scope, key, context);
   }
 
   /** Delivers a batch of messages from another node to the replica. */

@@ -1,0 +1,50 @@
+import type { ClusterMetadata } from '../../../replica/gossip/cluster-metadata.ts';
+import { computeHmac, isSameSignature } from '../../util/hmac.ts';
+
+/** A signature has the first 128 bits of its HMAC. */
+const SIGNATURE_BYTES = 16;
+
+/** `unknown` if this node has not met its cluster, and lacks the key. Another node may have it. */
+export type Verification = 'valid' | 'wrong' | 'unknown';
+
+/**
+ * Signs texts with the keys in the cluster's metadata, and verifies the signatures of all members. A signature is
+ * `KEY.HMAC`, where `KEY` is the name of its key. See docs/decisions/0122-session-tokens.md.
+ */
+export class Signer {
+  readonly #metadata: ClusterMetadata;
+  readonly #ownKey: { readonly name: string; readonly secret: string };
+
+  /** @param ownKey is added to the metadata if this node must sign before it knows any key */
+  constructor(metadata: ClusterMetadata, ownKey: { readonly name: string; readonly secret: string }) {
+    this.#metadata = metadata;
+    this.#ownKey = ownKey;
+  }
+
+  /** This may add a key, so a client may get the signature only when the changes of this turn are durable. */
+  sign(text: string): string {
+    const { name, secret } = this.#ownKey;
+    if (this.#metadata.value.signingKeys === undefined) this.#metadata.addSigningKey(name, secret);
+    return this.#signWith(this.#clusterKeyName ?? Object.keys(this.#metadata.value.signingKeys!)[0]!, text);
+  }
+
+  verify(text: string, signature: string): Verification {
+    const name = signature.split('.', 1)[0]!;
+    if (!this.#hasKey(name)) return this.#clusterKeyName === null ? 'unknown' : 'wrong';
+    return isSameSignature(signature, this.#signWith(name, text)) ? 'valid' : 'wrong';
+  }
+
+  get #clusterKeyName(): string | null {
+    const { id } = this.#metadata.value;
+    return id !== null && this.#hasKey(id) ? id : null;
+  }
+
+  #hasKey(name: string): boolean {
+    return Object.hasOwn(this.#metadata.value.signingKeys ?? {}, name);
+  }
+
+  #signWith(name: string, text: string): string {
+    const hmac = computeHmac(this.#metadata.value.signingKeys![name]!, text);
+    return `${name}.${hmac.toString('base64url', 0, SIGNATURE_BYTES)}`;
+  }
+}
