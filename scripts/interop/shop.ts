@@ -51,11 +51,13 @@ class Visitor {
     this.#url = url;
   }
 
-  async askOnce(method: string, item = ''): Promise<string[]> {
+  /** @param until delays the response on its way to the browser */
+  async askOnce(method: string, item = '', until?: () => Promise<unknown>): Promise<string[]> {
     const response = await fetch(`${this.#url}/${item}`, { method, headers: { cookie: this.cookie } });
     const text = await response.text();
     assert.equal(response.status, 200, text);
-    this.cookie = response.headers.get('set-cookie')!.split(';')[0]!;
+    await until?.();
+    this.cookie = response.headers.get('set-cookie')?.split(';')[0] ?? this.cookie;
     return JSON.parse(text);
   }
 
@@ -111,6 +113,16 @@ async function goShopping({ visit }: Shop, name: string, fault = () => {}): Prom
   await Promise.all(Array.from({ length: VISITORS }, shopOnce));
 }
 
+async function checkParallelRequests({ visit }: Shop): Promise<void> {
+  for (let number = 0; number < 20; number += 1) {
+    const visitor = visit(`parallel-${number}`);
+    await visitor.askOnce('GET', '', () => visitor.askOnce('PUT', 'milk'));
+    assert.deepEqual(await visitor.askOnce('GET'), ['milk']);
+    await Promise.all(['jam', 'tea'].map((item) => visitor.askOnce('PUT', item)));
+    await eventually(async () => assert.deepEqual(await visitor.askOnce('GET'), ['jam', 'milk', 'tea']));
+  }
+}
+
 async function checkRemoval({ visit, links, nodes }: Shop): Promise<void> {
   const awaitSiblings = async (count: number) => {
     for (const { url } of nodes)
@@ -144,11 +156,13 @@ export const shop: Recipe = {
       const { links, nodes, findVictim, visit } = running;
       const check = (claim: string, run: () => unknown) => workspace.check(`${store}: ${claim}`, run);
       await check('visitors read their writes behind round robin', () => goShopping(running, 'calm'));
-      await check('a wrong cookie is replaced', async () => {
-        const visitor = visit('bob');
-        for (const token of ['%%%', '999999999', 'other~n1@other:5~']) {
+      await check('the cookie survives parallel requests', () => checkParallelRequests(running));
+      await check('a wrong cookie is ignored, and the next write replaces it', async () => {
+        for (const [number, token] of ['%%%', '999999999', 'n1@other:5:other.signature~'].entries()) {
+          const visitor = visit(`bob-${number}`);
           visitor.cookie = `seen=${token}`;
           assert.deepEqual(await visitor.askOnce('GET'), []);
+          assert.deepEqual(await visitor.askOnce('PUT', 'milk'), ['milk']);
           assert.notEqual(visitor.cookie, `seen=${token}`);
         }
       });
