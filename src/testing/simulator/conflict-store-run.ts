@@ -136,7 +136,9 @@ export class ConflictStoreRun extends SimulatedRun<StoreStats> implements Cluste
     const { call, outcome, reply, startedMs } = ended;
     if (this.schedule.nowMs >= this.#checkedMs + REPLICATION_CHECK_MS) this.#checkReplication();
     const { operation, node } = call;
-    if (outcome.type === 'ok') this.#sessions.visit(this.cluster.hosts.find(({ name }) => name === node)!);
+    // Sessions belong to the random load. A run of moves alone, as in the playground, has only the player's keys.
+    if (outcome.type === 'ok' && this.options.opsPerSecond > 0)
+      this.#sessions.visit(this.cluster.hosts.find(({ name }) => name === node)!);
     if (outcome.type !== 'ok' || operation.saw === undefined || typeof reply === 'string') return;
     const vc = new Map(Object.entries((reply.vc ?? {}) as { readonly [writer: string]: number }));
     const { key, value } = operation;

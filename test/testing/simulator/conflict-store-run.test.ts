@@ -5,6 +5,7 @@ import { TokenWaits } from '../../../src/replica/gossip/token-waits.ts';
 import { readNemesis } from '../../../src/testing/faults/grammar.ts';
 import type { LostWritesResult } from '../../../src/testing/histories/index.ts';
 import { simulateConflictStore } from '../../../src/testing/simulator/conflict-store-run.ts';
+import { readMoves } from '../../../src/testing/simulator/moves.ts';
 import {
   drawOptions,
   faultsFor,
@@ -122,6 +123,13 @@ describe.each(['lww', 'vv'] as const)('sessions in mode %s', (mode) => {
     const { failure, stats } = simulateConflictStore(lossy);
     expect(failure, replayCommand(lossy)).toBeNull();
     expect(stats.sessionChecks).toBeGreaterThan(10);
+  });
+
+  it('write nothing in a run of moves alone', () => {
+    const moves = readMoves('700:writer:100');
+    const { failure, stats } = simulateConflictStore({ ...lossy, seconds: 3, opsPerSecond: 0, moves });
+    expect(stats.ok).toBeGreaterThan(10);
+    expect([failure, stats.sessionChecks]).toEqual([null, 0]);
   });
 
   const bugs = {
