@@ -36,8 +36,8 @@ function withWatcher(event: Event, watch: (event: Event) => Event): Event {
   return event;
 }
 
-function createBareEvent(type: string): Event {
-  return withWatcher({ type }, (event) =>
+function createBareEvent(type: string, known: object = {}): Event {
+  return withWatcher({ type, ...known }, (event) =>
     watchFields(event, describeFieldsOf(`the event "${type}"`, 'events')),
   );
 }
@@ -57,10 +57,9 @@ export function eventsIn<M extends AnyStateMachine>(
     typeof events === 'function' ? [...events(snapshot)] : listSentEvents(machine, sent, events);
   if (status !== 'active') return own as EventFromLogic<M>[];
   const known = new Set(own.map(({ type }) => type));
-  const routes = (machine.root.transitions.get(ROUTE) ?? []).map(({ target }) => ({
-    type: ROUTE,
-    to: `#${target?.[0]?.id}`,
-  }));
+  const routes = (machine.root.transitions.get(ROUTE) ?? []).map(({ target }) =>
+    createBareEvent(ROUTE, { to: `#${target?.[0]?.id}` }),
+  );
   const { timers } = pendingOf(snapshot);
   const delays = timers.running.filter(({ id }) => timers.canFire(id)).map(({ id }) => ({ type: id }));
   const ends = [...listResults(model, snapshot, descriptors, occasion), ...delays, ...routes].filter(
@@ -212,7 +211,7 @@ function listResults(
     return [
       ...(succeeds ? listSuccesses(model, child) : []),
       ...(fails ? listFailures(model, child) : []),
-      ...descriptors.filter((type) => type === `xstate.snapshot.${id}`).map(createBareEvent),
+      ...descriptors.filter((type) => type === `xstate.snapshot.${id}`).map((type) => createBareEvent(type)),
     ];
   });
 }

@@ -54,6 +54,10 @@ export function describeMissingResult(actor: string): string {
   return `the result of "${actor}" (\`outputs\`)`;
 }
 
+export function describeUnprovided(kind: string, name: string): string {
+  return `the ${kind} "${name}" (\`machine.provide\`)`;
+}
+
 /** Describes the fields of an event or an error, for `watchFields`. */
 export function describeFieldsOf(owner: string, option: string): (field: string | null) => string {
   return (field) => `${field === null ? 'the fields' : `the field "${field}"`} of ${owner} (\`${option}\`)`;

@@ -1,9 +1,10 @@
 import type { AnyEventObject, AnyMachineSnapshot, AnyStateMachine, AnyStateNode } from 'xstate';
 import { checkXStateVersion } from '../../runtime/introspection/machines.ts';
+import { messageOf } from '../../util/format.ts';
 import { eventsIn, type Occasion, watchedVersionOf } from './events.ts';
-import { MISSING_INPUT, noteMissing, trackMissing, watchFields } from './missing.ts';
+import { describeUnprovided, MISSING_INPUT, noteMissing, trackMissing, watchFields } from './missing.ts';
 import type { PartialModel } from './model.ts';
-import { listUnimplemented, type NamedTransition } from './names.ts';
+import { listUnimplemented, type NamedTransition, statesOf } from './names.ts';
 import { createRecorder } from './recorder.ts';
 import { collectValues } from './seeds.ts';
 import { isOwnChart, type PureStepper, stepperOf } from './stepper.ts';
@@ -75,7 +76,7 @@ export function occasionOf(model: AnyModel): Occasion {
 export function createMachineRunner(model: AnyModel): Runner {
   checkXStateVersion(model.machine, model.machine.id);
   let trace = createTrace();
-  const machine = withStandIns(model.machine);
+  const machine = withDelayStandIns(model.machine);
   // The stepper of this project is much faster, but does not report transitions.
   const stepper = isRecorded(model)
     ? createRecorder(machine, {
@@ -92,7 +93,10 @@ export function createMachineRunner(model: AnyModel): Runner {
 
   function attempt(trigger: Trigger): Outcome {
     trace = createTrace();
-    return trackMissing(trace.missing, () => tryStep(stepper, trigger, trace));
+    const outcome = trackMissing(trace.missing, () => tryStep(stepper, trigger, trace));
+    const lacking = 'cause' in outcome ? findLacking(machine, trigger, messageOf(outcome.cause)) : null;
+    if (lacking !== null) trace.missing.add(describeUnprovided(...lacking));
+    return outcome;
   }
 
   function start(input: unknown): Outcome {
@@ -123,23 +127,35 @@ export function isRecorded(model: AnyModel): boolean {
   return !model.all || isOpen(model) || !isOwnChart(model.machine);
 }
 
-/** Applications often `provide` guards and delays later. Until then, a step that needs one cannot be taken. */
-function withStandIns(machine: AnyStateMachine): AnyStateMachine {
-  const createStandIns = (kind: string, names: readonly string[]) =>
-    Object.fromEntries(
-      names.map((name) => [
-        name,
-        () => {
-          noteMissing(`the ${kind} "${name}" (\`machine.provide\`)`);
-          throw new Error(`the ${kind} "${name}" has no implementation`);
-        },
-      ]),
-    );
-  const { guards, delays } = listUnimplemented(machine);
-  return machine.provide({
-    guards: createStandIns('guard', guards),
-    delays: createStandIns('delay', delays),
-  });
+/** Applications often `provide` implementations later. Until then, a step that needs one cannot be taken. */
+function findLacking(
+  { root, implementations }: AnyStateMachine,
+  trigger: Trigger,
+  message: string,
+): [kind: string, name: string] | null {
+  // Only XState's errors show the names that a function uses, as in `spawn('upload')`.
+  const [, guard, logic] = /(?:Guard '(.*)' is|Actor logic '(.*)') not implemented/.exec(message) ?? [];
+  if (guard !== undefined) return ['guard', guard];
+  if (logic !== undefined) return ['actor', logic];
+  const id = /^Unable to send event to actor '(.*)' from/.exec(message)?.[1];
+  if (id === undefined) return null;
+  const { src } =
+    statesOf(root)
+      .flatMap(({ config }) => [config.invoke ?? []].flat())
+      .find((one) => one.id === id) ?? {};
+  if (typeof src === 'string' && implementations.actors[src] === undefined) return ['actor', src];
+  // `spawnChild` without an implementation leaves only the id.
+  return 'state' in trigger && id in trigger.state.children && !trigger.state.children[id] ? ['actor', id] : null;
+}
+
+/** XState would fire a timer with an unknown delay at once. */
+function withDelayStandIns(machine: AnyStateMachine): AnyStateMachine {
+  const createStandIn = (name: string) => () => {
+    noteMissing(describeUnprovided('delay', name));
+    throw new Error(`the delay "${name}" has no implementation`);
+  };
+  const { delays } = listUnimplemented(machine);
+  return machine.provide({ delays: Object.fromEntries(delays.map((name) => [name, createStandIn(name)])) });
 }
 
 /** Whether the context factory asks for the input, or the first step uses or stores it. */

@@ -4,10 +4,13 @@ import {
   type AnyStateMachine,
   assign,
   createMachine,
+  enqueueActions,
   fromCallback,
   fromPromise,
   raise,
+  sendTo,
   setup,
+  spawnChild,
   stateIn,
 } from 'xstate';
 import { driverOf, objectionTo, pathsOf, takePath } from '../../../src/testing/paths/index.ts';
@@ -75,6 +78,33 @@ describe('the first call', () => {
     expect(() => takePath(paths[2]!, driverOf(editor), reference)).toThrow('cannot run the path "abstract:');
     expect(() => objectionTo(editor, paths, reference)).toThrow('cannot run the path "abstract:');
   });
+});
+
+describe('an implementation that comes later', () => {
+  const greet = sendTo('socket', { type: 'hello' });
+  const create = (config: object, actions: unknown) => createMachine({ ...config, on: { go: { actions } } } as never);
+
+  it.each([
+    ['the actor "connect"', { invoke: { id: 'socket', src: 'connect' } }, greet],
+    ['the actor "socket"', { entry: spawnChild('connect', { id: 'socket' }) }, greet],
+    ['the actor "upload"', {}, assign({ upload: ({ spawn }) => spawn('upload') })],
+    ['the guard "isAdmin"', {}, enqueueActions(({ check }) => void check('isAdmin'))],
+  ])('is missing data: %s', (name, config, actions) => {
+    const { paths, report } = pathsOf(create(config, actions));
+    expect(paths.at(-1)!.name).toBe('abstract: go');
+    expect(report).toContain(`${name} (\`machine.provide\`)`);
+  });
+
+  it('does not excuse an event to a misspelt id', () => {
+    const machine = create({ invoke: { id: 'sock', src: 'connect' } }, greet);
+    expect(() => pathsOf(machine)).toThrow("Unable to send event to actor 'socket'");
+  });
+});
+
+it('the fields of a route event are missing data', () => {
+  const entry = assign({ id: ({ event }) => event.params.id });
+  const machine = createMachine({ initial: 'a', states: { a: {}, b: { id: 'b', route: {}, entry } } });
+  expect(pathsOf(machine).paths.at(-1)).toMatchObject({ kind: 'abstract', state: { value: 'b' } });
 });
 
 describe('abstract paths', () => {
