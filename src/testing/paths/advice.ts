@@ -1,7 +1,7 @@
 import { stateText } from '../../runtime/plain-data.ts';
 import { innerFrames, truncated } from '../../util/format.ts';
 import { inWords } from '../../util/usage.ts';
-import { dataText, listUnusedExamples } from './events.ts';
+import { dataText, isExample, listUnusedExamples } from './events.ts';
 import type { Exploration } from './exploration.ts';
 import { nameOf } from './found-path.ts';
 import { type Gaps, toKey } from './gaps.ts';
@@ -13,20 +13,28 @@ import type { Failure, Search } from './search.ts';
 const MAX_LISTED = 12;
 
 /** Whether the machine has a fault, or the call cannot do what its options ask for. */
-export function hasFailed({ real, chart, mutated, isComplete }: Exploration): boolean {
-  const { model, failures, isCutOff } = real;
-  if (mutated.length === 0 && failures.size > 0) return true;
+export function hasFailed(exploration: Exploration): boolean {
+  const { real, chart, mutated, isComplete } = exploration;
+  const { model, isCutOff } = real;
+  if (listFailures(exploration).length > 0) return true;
   // Without a search of the chart, nothing replaces the paths that the real machine cannot take.
   if (!isOpen(model) && (mutated.length > 0 || real.hasBlockedSteps)) return true;
   if (model.invariants && !isComplete) return true;
   return model.all === true && (isCutOff || (!isComplete && chart?.isCutOff === true));
 }
 
+/** A change in place falsifies the other paths, so only a step that throws on an example still counts. */
+function listFailures({ real, mutated }: Exploration): Failure[] {
+  const isOnExample = ({ step }: Failure) => !('state' in step) && step.via !== null && isExample(step.via.event);
+  return [...real.failures.values()].filter((failure) => mutated.length === 0 || isOnExample(failure));
+}
+
 /** All failures and gaps, followed by the options to add. Empty if there is nothing to report. */
-export function formatReport({ real, chart, mutated }: Exploration, gaps: Gaps): string {
+export function formatReport(exploration: Exploration, gaps: Gaps): string {
+  const { real, chart, mutated } = exploration;
   const { states, untaken, requests, cutOff, lastCutOff } = gaps;
   const { model } = real;
-  const failures = mutated.length > 0 ? [] : [...real.failures.values()];
+  const failures = listFailures(exploration);
   const list = (heading: string, items: readonly string[]) =>
     // After a failure, most gaps are its consequences.
     items.length === 0 || failures.length > 0 ? [] : [`${heading} ${inWords(shorten(items), 'and')}.`];
@@ -69,7 +77,8 @@ function formatFailure(search: Search, { text, step, cause }: Failure): string {
   // XState replaces the error of a guard with its own.
   const frame = innerFrames(Object(cause).stack, 5).find((one) => /:\d/.test(one));
   const place = frame?.includes('node_modules') ? undefined : frame;
-  return `${message}\nafter: ${nameOf(search.model, step)}${end}${place ? `\nthrown ${place}` : ''}`;
+  const doubt = step.via?.from.missing.length ? '\nThis path has read missing data, which may be the cause.' : '';
+  return `${message}\nafter: ${nameOf(search.model, step)}${end}${place ? `\nthrown ${place}` : ''}${doubt}`;
 }
 
 function formatMutation(mutated: readonly string[]): string {
@@ -90,12 +99,7 @@ function formatMissing(search: Search): string[] {
     : 'The machine reads data that no example gives. With examples, more paths are real:';
   return [
     [heading, ...shorten(lines)].join('\n  '),
-    ...shorten(
-      [...excused.values()].map(
-        (failure) =>
-          `${formatFailure(search, failure)}\nThis path has read missing data, which may be the cause.`,
-      ),
-    ),
+    ...shorten([...excused.values()].map((failure) => formatFailure(search, failure))),
   ];
 }
 

@@ -14,7 +14,7 @@ import { ROUTE } from './config.ts';
 import { describeFieldsOf, describeMissingResult, watchFields } from './missing.ts';
 import type { PartialModel } from './model.ts';
 import { stateName, statesOf } from './names.ts';
-import { endedChildOf, pendingOf } from './pending.ts';
+import { endedChildOf, isDelay, pendingOf } from './pending.ts';
 
 type Event = { readonly type: string; readonly [field: string]: unknown };
 
@@ -29,6 +29,11 @@ const watchers = new WeakMap<object, () => Event>();
 
 export function watchedVersionOf(event: Event): Event {
   return watchers.get(event)?.() ?? event;
+}
+
+/** Whether an event, a result or an error comes from the user. All others are watched, or end a delay. */
+export function isExample(event: Event): boolean {
+  return !watchers.has(event) && !isDelay(event.type);
 }
 
 function withWatcher(event: Event, watch: (event: Event) => Event): Event {

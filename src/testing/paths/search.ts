@@ -1,6 +1,6 @@
 import type { AnyEventObject, AnyMachineSnapshot, AnyStateMachine } from 'xstate';
 import { messageOf } from '../../util/format.ts';
-import { compareChildren, isPromise, listChildren } from './events.ts';
+import { compareChildren, isExample, isPromise, listChildren } from './events.ts';
 import { Goals } from './goals.ts';
 import { listLateVisits } from './late.ts';
 import { watchFields } from './missing.ts';
@@ -183,7 +183,7 @@ export class Search {
       this.#work += 2 * WORK_PER_MICROSTEP;
       const key = `${via?.event.type} ${messageOf(cause).replace(/\d+/g, '')}`;
       if (this.failures.has(key) || trace.missing.size > 0) return [];
-      const isExcused = earlier.length > 0 && !this.#throwsWithAnyData(via!);
+      const isExcused = earlier.length > 0 && !isExample(via!.event) && !this.#throwsWithAnyData(via!);
       const failures = isExcused ? this.excused : this.failures;
       if (!failures.has(key))
         failures.set(key, { text: `A step throws: ${messageOf(cause)}`, step: move, cause });

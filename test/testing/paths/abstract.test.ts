@@ -241,9 +241,12 @@ describe('a step that throws', () => {
     expect(() => pathsOf(create(keep, use))).toThrow(/A step throws: .*\nafter: keep, use/);
   });
 
-  it('is a failure on an example, even after missing data', () => {
-    const machine = create(keepUser, ({ event }) => ({ text: event.text.trim() }));
-    expect(() => pathsOf({ machine, events: [{ type: 'use', text: null }] })).toThrow("reading 'trim'");
+  it.each([
+    ['missing data', keepUser, /reading 'trim'.*may be the cause.*the field "user"/s],
+    ['a change in place', ({ context }: Args) => Object.assign(context.settings, { a: 1 }), /reading 'trim'.*in place/s],
+  ])('is a failure on an example, even after %s', (_, keep, message) => {
+    const machine = create(keep, ({ context, event }) => ({ by: context.user, text: event.text.trim() }));
+    expect(() => pathsOf({ machine, events: [{ type: 'use', text: null }] })).toThrow(message);
   });
 
   it.each([
