@@ -13,13 +13,13 @@ import type { Failure, Search } from './search.ts';
 const MAX_LISTED = 12;
 
 /** Whether the machine has a fault, or the call cannot do what its options ask for. */
-export function hasFailed(exploration: Exploration): boolean {
+export function hasFailed(exploration: Exploration, { unchecked }: Gaps): boolean {
   const { real, chart, mutated, isComplete } = exploration;
   const { model, isCutOff } = real;
   if (listFailures(exploration).length > 0) return true;
   // Without a search of the chart, nothing replaces the paths that the real machine cannot take.
   if (!isOpen(model) && (mutated.length > 0 || real.hasBlockedSteps)) return true;
-  if (model.invariants && !isComplete) return true;
+  if (model.invariants && (!isComplete || unchecked.length > 0)) return true;
   return model.all === true && (isCutOff || (!isComplete && chart?.isCutOff === true));
 }
 
@@ -32,7 +32,7 @@ function listFailures({ real, mutated }: Exploration): Failure[] {
 /** All failures and gaps, followed by the options to add. Empty if there is nothing to report. */
 export function formatReport(exploration: Exploration, gaps: Gaps): string {
   const { real, chart, mutated } = exploration;
-  const { states, untaken, requests, cutOff, lastCutOff } = gaps;
+  const { states, unchecked, untaken, requests, cutOff, lastCutOff } = gaps;
   const { model } = real;
   const failures = listFailures(exploration);
   const list = (heading: string, items: readonly string[]) =>
@@ -45,6 +45,7 @@ export function formatReport(exploration: Exploration, gaps: Gaps): string {
   return [
     ...shorten(invariantsFirst.map((failure) => formatFailure(real, failure))),
     ...(mutated.length > 0 ? [formatMutation(mutated)] : []),
+    ...list('The invariants were not checked in every state. Add examples that lead to', unchecked),
     ...list(
       'No path reaches',
       states.filter((name) => !isAbstract(name)),

@@ -23,6 +23,8 @@ import { serializeControlState } from './serialize.ts';
 /** What the searches have not covered, and the faults of requests that they have found. */
 export type Gaps = {
   readonly states: readonly string[];
+  /** Those of `states` in which the invariants were not checked, although the chart may lead there. */
+  readonly unchecked: readonly string[];
   /** The transitions that no path takes, although the machine waits in their states. */
   readonly untaken: readonly string[];
   /** One sentence for each fault of a request. */
@@ -56,6 +58,7 @@ export function findGaps({ real, chart, mutated, isComplete }: Exploration): Gap
   const chartText = `the search of the chart was cut off after ${counted(chart?.states ?? 0, 'state')}. Raise \`maxStates\``;
   return {
     states,
+    unchecked: model.invariants ? states.filter((name) => !isOpen(model) || chart?.goals.has('rest', name)) : [],
     untaken,
     requests: [...listUnhandled(searches), ...listDeadEnds(searches), ...listUnknownResults(real)],
     cutOff,

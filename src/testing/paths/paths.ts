@@ -68,7 +68,7 @@ export function pathsOf<M extends AnyStateMachine>(
   checkNames(real);
   const gaps = withFixedReadings(() => findGaps(exploration));
   const report = withFixedReadings(() => formatReport(exploration, gaps));
-  if (hasFailed(exploration)) {
+  if (hasFailed(exploration, gaps)) {
     const [failure] = real.failures.values();
     throw new Error(report, failure && 'cause' in failure ? { cause: failure.cause } : {});
   }

@@ -3,7 +3,7 @@ import { messageOf } from '../../util/format.ts';
 import { compareChildren, isExample, isPromise, listChildren } from './events.ts';
 import { Goals } from './goals.ts';
 import { listLateVisits } from './late.ts';
-import { watchFields } from './missing.ts';
+import { trackMissing, watchFields } from './missing.ts';
 import type { PartialModel } from './model.ts';
 import { isDelay, pendingOf, withPending } from './pending.ts';
 import { isRecorded, occasionOf, type Runner, type Trace } from './runner.ts';
@@ -211,11 +211,13 @@ export class Search {
   }
 
   #checkInvariants(step: Visit): void {
+    const missing = new Set<string>();
     for (const [name, holds] of Object.entries(this.model.invariants ?? {})) {
       const subject = `The invariant "${name}"`;
       if (this.failures.has(subject)) continue;
       try {
-        const result: unknown = holds(step.state);
+        // The context may hold an event or an error that has no example.
+        const result: unknown = trackMissing(missing, () => holds(step.state));
         if (result && !(result instanceof Promise)) continue;
         const text = result === false ? 'does not hold' : `returns ${String(result)}, and must return true`;
         this.failures.set(subject, { text: `${subject} ${text}`, step });
@@ -223,6 +225,7 @@ export class Search {
         this.failures.set(subject, { text: `${subject} throws: ${messageOf(cause)}`, step, cause });
       }
     }
+    for (const one of missing) if (!this.missing.has(one)) this.missing.set(one, step);
   }
 
   /** Queues the end of a path, unless the search knows that state or has reached its limit. */

@@ -276,3 +276,34 @@ describe('a step that throws', () => {
     expect(() => pathsOf({ machine, inputs: [undefined] })).toThrow("reading 'name'");
   });
 });
+
+describe('invariants', () => {
+  const machine: AnyStateMachine = createMachine({
+    context: { last: null },
+    initial: 'open',
+    states: {
+      open: { on: { pay: [{ guard: ({ event }) => event.amount > 100, target: 'review' }, 'paid'] } },
+      review: {},
+      paid: {},
+      unused: {},
+    },
+  });
+  const invariants = { holds: () => true };
+  const small = { type: 'pay', amount: 5 };
+
+  it.each([[[small]], [() => [small]]])('do not pass if the examples miss a state (%#)', (events) => {
+    expect(() => pathsOf({ machine, events, invariants })).toThrow(/not checked in every state.* lead to review/);
+  });
+
+  it('need not be checked in a state to which the chart does not lead', () => {
+    const events = [small, { type: 'pay', amount: 500 }];
+    expect(pathsOf({ machine, events, invariants }).unreached).toEqual(['unused']);
+  });
+
+  it('do not pass on a stored event that has no example', () => {
+    const storing = createMachine({ on: { pay: { actions: assign({ last: ({ event }) => event }) } } });
+    expect(() =>
+      pathsOf({ machine: storing, invariants: { positive: ({ context }) => !(context.last?.amount < 0) } }),
+    ).toThrow('the field "amount" of the event "pay"');
+  });
+});
