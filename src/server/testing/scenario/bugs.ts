@@ -1,21 +1,30 @@
 import type { AnyStateMachine } from 'xstate';
 import { withoutConsole } from '../../../host/virtual-globals.ts';
 import { MISSING_INPUT, watchFields } from '../../../testing/paths/missing.ts';
+import type { PartialModel } from '../../../testing/paths/model.ts';
 import { createMachineRunner } from '../../../testing/paths/runner.ts';
 import { Search } from '../../../testing/paths/search.ts';
 import { withFixedReadings } from '../../../testing/paths/stepper.ts';
 import { listMoves } from '../../../testing/paths/visit.ts';
 import { messageOf } from '../../../util/format.ts';
+import { listMachines } from '../../actors/model/actor-types.ts';
 
 /** An error that no guess can have caused, and the number of client events that lead to it. */
 export type Bug = { readonly message: string; readonly events: number };
 
 /**
- * The errors that a machine throws without reading any missing data, by the rule of `pathsOf`.
+ * The errors that a machine and its child machines throw without reading any missing data, by the rule of `pathsOf`.
  * @param id the id of the actor. An event creates it with the input `{ id }`
  */
 export function findBugs(machine: AnyStateMachine, id: string): Bug[] {
-  const model = { machine, inputs: [watchFields({ id }, () => MISSING_INPUT)] };
+  const [, ...children] = listMachines(machine);
+  return [
+    ...searchForBugs({ machine, inputs: [watchFields({ id }, () => MISSING_INPUT)] }),
+    ...children.flatMap((child) => searchForBugs({ machine: child })),
+  ];
+}
+
+function searchForBugs(model: PartialModel<AnyStateMachine>): Bug[] {
   const search = withFixedReadings(() => withoutConsole(() => new Search(model, createMachineRunner(model))));
   return [...search.failures.values()].flatMap(({ cause, step }) => {
     // For a guard, XState puts a line with its name before the message.

@@ -248,6 +248,26 @@ it.each([
   expect(check(modelOf(guessScenario([{ name: 'mail', machine }]))).verdict).toBe(verdict);
 });
 
+it.each([
+  ['without guessed data', { address: null }, 'violated'],
+  ['on a guessed input', ({ input }: { input: string }) => ({ address: input.includes('@') ? input : null }), 'holds'],
+])('without a scenario, judges a child machine that throws %s', (_, context, verdict) => {
+  const send = createMachine({
+    context,
+    initial: 'waiting',
+    states: { waiting: { after: { 5: 'ended' } }, ended: { type: 'final' } },
+    output: ({ context }: AnyMachineSnapshot) => context.address.toUpperCase(),
+  } as never);
+  const machine = createMachine({
+    initial: 'idle',
+    states: {
+      idle: { on: { SEND: 'sending' } },
+      sending: { invoke: { src: send, input: ({ event }) => String(event.to), onDone: 'idle' } },
+    },
+  });
+  expect(check(modelOf(guessScenario([{ name: 'mail', machine }]))).verdict).toBe(verdict);
+});
+
 it('guesses the input of a machine that no event can create', () => {
   const machine = createMachine({
     meta: { creation: 'explicit' },
