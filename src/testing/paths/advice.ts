@@ -25,7 +25,8 @@ export function hasFailed(exploration: Exploration, { unchecked }: Gaps): boolea
 
 /** A change in place falsifies the other paths, so only a step that throws on an example still counts. */
 function listFailures({ real, mutated }: Exploration): Failure[] {
-  const isOnExample = ({ step }: Failure) => !('state' in step) && step.via !== null && isExample(step.via.event);
+  const isOnExample = ({ step }: Failure) =>
+    !('state' in step) && step.via !== null && isExample(step.via.event);
   return [...real.failures.values()].filter((failure) => mutated.length === 0 || isOnExample(failure));
 }
 
@@ -78,7 +79,9 @@ function formatFailure(search: Search, { text, step, cause }: Failure): string {
   // XState replaces the error of a guard with its own.
   const frame = innerFrames(Object(cause).stack, 5).find((one) => /:\d/.test(one));
   const place = frame?.includes('node_modules') ? undefined : frame;
-  const doubt = step.via?.from.missing.length ? '\nThis path has read missing data, which may be the cause.' : '';
+  const doubt = step.via?.from.missing.length
+    ? '\nThis path has read missing data, which may be the cause.'
+    : '';
   return `${message}\nafter: ${nameOf(search.model, step)}${end}${place ? `\nthrown ${place}` : ''}${doubt}`;
 }
 

@@ -58,7 +58,9 @@ export function findGaps({ real, chart, mutated, isComplete }: Exploration): Gap
   const chartText = `the search of the chart was cut off after ${counted(chart?.states ?? 0, 'state')}. Raise \`maxStates\``;
   return {
     states,
-    unchecked: model.invariants ? states.filter((name) => !isOpen(model) || chart?.goals.has('rest', name)) : [],
+    unchecked: model.invariants
+      ? states.filter((name) => !isOpen(model) || chart?.goals.has('rest', name))
+      : [],
     untaken,
     requests: [...listUnhandled(searches), ...listDeadEnds(searches), ...listUnknownResults(real)],
     cutOff,

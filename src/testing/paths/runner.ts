@@ -145,7 +145,9 @@ function findLacking(
       .find((one) => one.id === id) ?? {};
   if (typeof src === 'string' && implementations.actors[src] === undefined) return ['actor', src];
   // `spawnChild` without an implementation leaves only the id.
-  return 'state' in trigger && id in trigger.state.children && !trigger.state.children[id] ? ['actor', id] : null;
+  return 'state' in trigger && id in trigger.state.children && !trigger.state.children[id]
+    ? ['actor', id]
+    : null;
 }
 
 /** XState would fire a timer with an unknown delay at once. */

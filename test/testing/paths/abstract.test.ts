@@ -82,7 +82,8 @@ describe('the first call', () => {
 
 describe('an implementation that comes later', () => {
   const greet = sendTo('socket', { type: 'hello' });
-  const create = (config: object, actions: unknown) => createMachine({ ...config, on: { go: { actions } } } as never);
+  const create = (config: object, actions: unknown) =>
+    createMachine({ ...config, on: { go: { actions } } } as never);
 
   it.each([
     ['the actor "connect"', { invoke: { id: 'socket', src: 'connect' } }, greet],
@@ -243,7 +244,11 @@ describe('a step that throws', () => {
 
   it.each([
     ['missing data', keepUser, /reading 'trim'.*may be the cause.*the field "user"/s],
-    ['a change in place', ({ context }: Args) => Object.assign(context.settings, { a: 1 }), /reading 'trim'.*in place/s],
+    [
+      'a change in place',
+      ({ context }: Args) => Object.assign(context.settings, { a: 1 }),
+      /reading 'trim'.*in place/s,
+    ],
   ])('is a failure on an example, even after %s', (_, keep, message) => {
     const machine = create(keep, ({ context, event }) => ({ by: context.user, text: event.text.trim() }));
     expect(() => pathsOf({ machine, events: [{ type: 'use', text: null }] })).toThrow(message);
@@ -292,7 +297,9 @@ describe('invariants', () => {
   const small = { type: 'pay', amount: 5 };
 
   it.each([[[small]], [() => [small]]])('do not pass if the examples miss a state (%#)', (events) => {
-    expect(() => pathsOf({ machine, events, invariants })).toThrow(/not checked in every state.* lead to review/);
+    expect(() => pathsOf({ machine, events, invariants })).toThrow(
+      /not checked in every state.* lead to review/,
+    );
   });
 
   it('need not be checked in a state to which the chart does not lead', () => {

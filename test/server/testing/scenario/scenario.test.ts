@@ -250,7 +250,11 @@ it.each([
 
 it.each([
   ['without guessed data', { address: null }, 'violated'],
-  ['on a guessed input', ({ input }: { input: string }) => ({ address: input.includes('@') ? input : null }), 'holds'],
+  [
+    'on a guessed input',
+    ({ input }: { input: string }) => ({ address: input.includes('@') ? input : null }),
+    'holds',
+  ],
 ])('without a scenario, judges a child machine that throws %s', (_, context, verdict) => {
   const send = createMachine({
     context,
