@@ -26,7 +26,7 @@ type Walk = {
   /** The first error of each event that has thrown in every try. */
   readonly failures: readonly string[];
   readonly hasMoved: boolean;
-  /** The bugs of the machine that have also occurred in a durable actor. */
+  /** The bugs of the machine. Those that the walk has reached have its number of client events. */
   readonly bugs: readonly Bug[];
 };
 
@@ -105,18 +105,23 @@ function walk(
   const visits = new Map<string, number>();
   /** Null once a try has not thrown. */
   const failures = new Map<string, string | null>();
-  const bugs = new Set<Bug>();
+  const confirmed = new Map<string, Bug>();
+  /** The number of client events that lead to each row. */
+  const distances = new Map<ActorRow | null, number>([[null, 0]]);
   const take = (before: ActorRow | null, cause: Cause, what: string): void => {
     const result = step(types, name, before, cause, STILL);
     const { failure } = result;
     const bug = suspected.find(({ message }) => failure?.text.includes(message));
-    if (bug !== undefined) bugs.add(bug);
+    const distance = distances.get(before)! + (cause.type === 'send' ? 1 : 0);
+    if (bug !== undefined && !confirmed.has(bug.message))
+      confirmed.set(bug.message, { ...bug, events: distance });
     // The tools report these themselves.
     if (failure !== undefined && before !== null && (bug !== undefined || failsWithAnyData(failure.text)))
       return;
     if (failure === undefined || !failures.has(what)) failures.set(what, failure?.text ?? null);
     if (failure !== undefined || result.kind !== 'stepped') return;
     const { row } = result;
+    distances.set(row, distance);
     const children = parseDetails(row).children?.map(({ value }) => value);
     const key = JSON.stringify([row.summary.value, children]);
     const count = visits.get(key) ?? 0;
@@ -149,6 +154,6 @@ function walk(
     unreached: listUnseenStates(types.get(type)!, seen),
     failures: [...failures.values()].filter((text) => text !== null),
     hasMoved: rows.length > 1,
-    bugs: [...bugs],
+    bugs: suspected.map((bug) => confirmed.get(bug.message) ?? bug),
   };
 }

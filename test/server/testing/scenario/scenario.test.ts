@@ -251,7 +251,7 @@ it.each([
 it.each([
   ['without guessed data', { address: null }, 'violated'],
   [
-    'on a guessed input',
+    'on its input',
     ({ input }: { input: string }) => ({ address: input.includes('@') ? input : null }),
     'holds',
   ],
@@ -263,13 +263,34 @@ it.each([
     output: ({ context }: AnyMachineSnapshot) => context.address.toUpperCase(),
   } as never);
   const machine = createMachine({
+    context: { clicks: 0 },
     initial: 'idle',
     states: {
-      idle: { on: { SEND: 'sending' } },
-      sending: { invoke: { src: send, input: ({ event }) => String(event.to), onDone: 'idle' } },
+      // That takes more events than a check usually sends.
+      idle: {
+        on: {
+          SEND: [
+            { guard: ({ context }) => context.clicks === 5, target: 'sending' },
+            { actions: assign({ clicks: ({ context }) => context.clicks + 1 }) },
+          ],
+        },
+      },
+      sending: { invoke: { src: send, input: 'nobody', onDone: 'idle' } },
     },
   });
   expect(check(modelOf(guessScenario([{ name: 'mail', machine }]))).verdict).toBe(verdict);
+});
+
+it('without a scenario, finds a step that throws behind many other events', () => {
+  const count = (field: string) => ({
+    actions: assign(({ context }: AnyMachineSnapshot) => ({ [field]: Math.min(5, context[field] + 1) })),
+  });
+  const machine = createMachine({
+    context: { views: 0, likes: 0, tries: 0, owner: null },
+    on: { VIEW: count('views'), LIKE: count('likes'), TRY: count('tries') },
+    always: { guard: ({ context }: AnyMachineSnapshot) => context.tries === 5 && context.owner.isLocked },
+  } as never);
+  expect(check(modelOf(guessScenario([{ name: 'post', machine }]))).property).toContain('isLocked');
 });
 
 it('guesses the input of a machine that no event can create', () => {
