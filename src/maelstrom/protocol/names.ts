@@ -26,12 +26,50 @@ export function requireKnownNames(protocol: ProtocolDefinition): void {
     const rest = others.length === 0 ? '' : ` (and ${counted(others.length, 'more unknown name')})`;
     throw new UsageError(first.message + rest, first.hint);
   }
+  requireTestedStates(protocol);
   if (protocol.workload === null && protocol.client === null) requireHandledRequests(protocol);
+}
+
+/** `stateIn` is always false for a misspelt state. XState itself refuses an unknown `#id`. */
+function requireTestedStates(protocol: ProtocolDefinition): void {
+  const roots = listRoots(protocol);
+  const listTested = (guard: unknown): StateValue[] => {
+    const { stateValue = [], guards = [] } = Object(guard);
+    return [stateValue, ...guards.map(listTested)].flat();
+  };
+  const guards = roots.flatMap((root) => [
+    ...Object.values(root.machine.implementations.guards),
+    ...listStates(root)
+      .flatMap(({ transitions, always = [] }) => [...transitions.values(), always].flat())
+      .map(({ guard }) => guard),
+  ]);
+  for (const value of guards.flatMap(listTested)) {
+    const isId = typeof value === 'string' && value.startsWith('#');
+    if (isId || roots.some((root) => hasState(root, value))) continue;
+    throw new UsageError(
+      `stateIn() got ${JSON.stringify(value)}, and no chart has that state`,
+      suggestState(roots, value),
+    );
+  }
+}
+
+function listRoots(protocol: ProtocolDefinition): AnyStateNode[] {
+  const charts = listCharts(protocol).map((machine) => ({ name: machine.id, machine }));
+  return withChildMachines(charts).map(({ machine }) => machine.root);
+}
+
+function suggestState(roots: readonly AnyStateNode[], value: StateValue): string {
+  const paths = roots.flatMap(listStates).map(({ path }) => path.join('.'));
+  const nearest = closestMatch(stateText(value), paths.filter(Boolean));
+  return nearest === undefined ? 'the charts have no states' : `the nearest state is "${nearest}"`;
 }
 
 /** Without a workload, a request needs no reply, so no other check would notice that every node ignores it. */
 function requireHandledRequests(protocol: ProtocolDefinition): void {
-  const events = protocol.roles.flatMap(({ node }) => node.events);
+  // `machine.events` lacks the events that a state ignores on purpose.
+  const events = protocol.roles
+    .flatMap(({ node }) => listStates(node.root))
+    .flatMap(({ transitions }) => [...transitions.keys()]);
   for (const [, body] of listClients(protocol).flat()) {
     if (typeof body === 'function' || body.type === 'topology' || hasTransitionFor({ events }, body.type))
       continue;
@@ -49,21 +87,33 @@ function requireHandledRequests(protocol: ProtocolDefinition): void {
 }
 
 /**
- * Returns a `matches` for the snapshots that properties get. XState's own returns false for a misspelt state, so an
- * invariant would always hold. This one throws if no chart of the protocol has the state.
+ * Returns `matches` and `hasTag` for the snapshots that properties get. XState's own return false for a misspelt name, so
+ * an invariant would always hold. These throw if no chart of the protocol has the state or the tag.
  */
-export function createCheckedMatches(protocol: ProtocolDefinition) {
+export function createCheckedMethods(protocol: ProtocolDefinition) {
   let roots: AnyStateNode[] | undefined;
-  return function matches(this: AnyMachineSnapshot, value: StateValue): boolean {
-    if (matchesState(value, this.value)) return true;
-    if (hasState(this.machine.root, value)) return false;
-    const charts = listCharts(protocol).map((machine) => ({ name: machine.id, machine }));
-    roots ??= withChildMachines(charts).map(({ machine }) => machine.root);
-    if (roots.some((root) => hasState(root, value))) return false;
-    const paths = [this.machine.root, ...roots].flatMap(listStates).map(({ path }) => path.join('.'));
-    const nearest = closestMatch(stateText(value), paths.filter(Boolean));
-    const hint = nearest === undefined ? '' : `; the nearest state is "${nearest}"`;
-    throw new Error(`matches() got ${JSON.stringify(value)}, and no chart has that state${hint}`);
+  /** A function can also spawn a machine that no config mentions. */
+  function rootsFor({ machine }: AnyMachineSnapshot): AnyStateNode[] {
+    roots ??= listRoots(protocol);
+    return [machine.root, ...roots];
+  }
+  const knownTags = new Set<string>();
+  return {
+    matches(this: AnyMachineSnapshot, value: StateValue): boolean {
+      if (matchesState(value, this.value)) return true;
+      if (hasState(this.machine.root, value) || rootsFor(this).some((root) => hasState(root, value)))
+        return false;
+      const hint = suggestState(rootsFor(this), value);
+      throw new Error(`matches() got ${JSON.stringify(value)}, and no chart has that state; ${hint}`);
+    },
+    hasTag(this: AnyMachineSnapshot, tag: string): boolean {
+      if (!knownTags.has(tag))
+        for (const { tags } of rootsFor(this).flatMap(listStates)) for (const one of tags) knownTags.add(one);
+      if (knownTags.has(tag)) return this.tags.has(tag);
+      const nearest = closestMatch(tag, [...knownTags]);
+      const hint = nearest === undefined ? '' : `; the nearest tag is "${nearest}"`;
+      throw new Error(`hasTag() got "${tag}", and no chart has that tag${hint}`);
+    },
   };
 }
 

@@ -21,6 +21,7 @@ const STATE_FIELDS = [
   ...['on', 'after', 'always', 'onDone', 'entry', 'exit', 'invoke', 'meta', 'tags', 'description'],
 ];
 const ROOT_FIELDS = [...STATE_FIELDS, 'context', 'version', 'options', 'types', 'schemas'];
+const STATE_TYPES = ['atomic', 'compound', 'parallel', 'final', 'history'];
 const TRANSITION_FIELDS = ['target', 'guard', 'actions', 'reenter', 'meta', 'description'];
 const INVOKE_FIELDS = ['id', 'systemId', 'src', 'input', 'onDone', 'onError', 'onSnapshot'];
 
@@ -113,6 +114,7 @@ function findUnknownFields({ root }: AnyStateMachine): UnknownName[] {
     ].flat();
     return [
       ...compareFields(place, config, state === root ? ROOT_FIELDS : STATE_FIELDS),
+      ...compareType(place, state.type),
       ...invocations.flatMap((one) => compareFields(`an invoke of ${place}`, one, INVOKE_FIELDS)),
       ...transitions.flatMap((one) => compareFields(`a transition of ${place}`, one, TRANSITION_FIELDS)),
     ];
@@ -127,6 +129,12 @@ function compareFields(place: string, config: unknown, known: readonly string[])
       message: `${place} has the field "${field}", which XState ignores`,
       hint: `the nearest known field is "${closestMatch(field, known)}"; correct the name, or move your own data to "meta"`,
     }));
+}
+
+function compareType(place: string, type: string): UnknownName[] {
+  if (STATE_TYPES.includes(type)) return [];
+  const hint = `the nearest known type is "${closestMatch(String(type), STATE_TYPES)}"`;
+  return [{ message: `${place} has the type "${type}", which XState does not know`, hint }];
 }
 
 function describeState({ path, machine }: AnyStateNode): string {

@@ -14,6 +14,7 @@ import {
   sendTo,
   setup,
   spawnChild,
+  stateIn,
 } from 'xstate';
 import {
   always,
@@ -219,5 +220,38 @@ describe('matches() in a property', () => {
     (value) => {
       expect(check(asking(value)).verdict).toBe('holds');
     },
+  );
+});
+
+it('hasTag() in a property throws for a tag that no chart has', () => {
+  const asking = (tag: string) =>
+    protocol({
+      ...OPTIONS,
+      node: chartWith({ tags: 'working' }),
+      properties: [always('nobody works', (nodes) => Object.values(nodes).every((one) => !one.hasTag(tag)))],
+    });
+  expect(() => check(asking('wroking'))).toThrow('no chart has that tag; the nearest tag is "working"');
+  expect(check(asking('working')).verdict).toBe('violated');
+});
+
+it('stateIn() of a state that no chart has is refused', () => {
+  const testing = (state: string) =>
+    protocolWith({ on: { go: { guard: not(stateIn(state)), target: 'idle' } } });
+  expect(errorOf(() => check(testing('bsy')))).toContain(
+    'stateIn() got "bsy", and no chart has that state; the nearest state is "busy"',
+  );
+  for (const state of ['busy', '#job.busy']) expect(check(testing(state)).verdict).toBe('holds');
+});
+
+it('an unknown type of a state is refused', () => {
+  expect(errorOf(() => check(protocolWith({ type: 'finall' })))).toContain(
+    'has the type "finall", which XState does not know; the nearest known type is "final"',
+  );
+});
+
+it('a request that a state ignores on purpose is no typing error', () => {
+  const requests = [['n1', { type: 'ping' }]] as never;
+  expect(check(protocol({ ...OPTIONS, node: chartWith({ on: { ping: {} } }), requests })).verdict).toBe(
+    'holds',
   );
 });
