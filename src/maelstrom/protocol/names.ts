@@ -16,7 +16,7 @@ import { hasTransitionFor, listCharts, listClients, type ProtocolDefinition } fr
 /** A protocol runs only if XState can resolve every name in its charts. */
 
 /**
- * Checks the names in the charts of nodes, clients and the model, in their child machines, and in `requests`.
+ * Checks the names in the charts of nodes, clients and the model, and in their child machines.
  * @throws UsageError that describes the first unknown name
  */
 export function requireKnownNames(protocol: ProtocolDefinition): void {
@@ -27,7 +27,6 @@ export function requireKnownNames(protocol: ProtocolDefinition): void {
     throw new UsageError(first.message + rest, first.hint);
   }
   requireTestedStates(protocol);
-  if (protocol.workload === null && protocol.client === null) requireHandledRequests(protocol);
 }
 
 /** `stateIn` is always false for a misspelt state. XState itself refuses an unknown `#id`. */
@@ -64,26 +63,26 @@ function suggestState(roots: readonly AnyStateNode[], value: StateValue): string
   return nearest === undefined ? 'the charts have no states' : `the nearest state is "${nearest}"`;
 }
 
-/** Without a workload, a request needs no reply, so no other check would notice that every node ignores it. */
-function requireHandledRequests(protocol: ProtocolDefinition): void {
+/**
+ * Describes the `requests` that every state ignores, for the list of what was not checked. Without a workload, a request
+ * needs no reply, so nothing else would name a misspelt one.
+ */
+export function listUnhandledRequests(protocol: ProtocolDefinition): string[] {
+  if (protocol.workload !== null || protocol.client !== null) return [];
   // `machine.events` lacks the events that a state ignores on purpose.
   const events = protocol.roles
     .flatMap(({ node }) => listStates(node.root))
-    .flatMap(({ transitions }) => [...transitions.keys()]);
-  for (const [, body] of listClients(protocol).flat()) {
-    if (typeof body === 'function' || body.type === 'topology' || hasTransitionFor({ events }, body.type))
-      continue;
-    const nearest = closestMatch(
-      body.type,
-      events.filter((type) => !type.startsWith('xstate.')),
-    );
-    throw new UsageError(
-      `"requests" has the type "${body.type}", for which no state has a transition`,
-      nearest === undefined
-        ? 'add one'
-        : `the nearest event of the chart is "${nearest}"; correct one of the names`,
-    );
-  }
+    .flatMap(({ transitions }) => [...transitions.keys()])
+    .filter((type) => !type.startsWith('xstate.'));
+  const bodies = listClients(protocol).flatMap((own) => own.map(([, body]) => body));
+  const types = new Set(bodies.flatMap((body) => (typeof body === 'function' ? [] : body.type)));
+  return [...types]
+    .filter((type) => type !== 'topology' && !hasTransitionFor({ events }, type))
+    .map((type) => {
+      const nearest = closestMatch(type, events);
+      const hint = nearest === undefined ? '' : ` (the nearest event is "${nearest}")`;
+      return `the request "${type}", for which no state has a transition${hint}`;
+    });
 }
 
 /**

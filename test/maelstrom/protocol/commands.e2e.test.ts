@@ -286,7 +286,7 @@ describe('all commands', () => {
       `import { always, protocol } from 'actorum/protocol';
       import { createMachine } from 'xstate';
       export default protocol({
-        node: createMachine({ on: { read: {} } }),
+        node: createMachine({}),
         requests: [['n2', { type: 'read' }]],
         properties: [always('anything', () => true)],
       });`,

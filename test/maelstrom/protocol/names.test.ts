@@ -186,11 +186,11 @@ it('a machine that has run as a node keeps the behavior of XState elsewhere', ()
   expect(actor.getSnapshot()).toMatchObject({ status: 'active', value: 'busy' });
 });
 
-it('a request that no state handles is refused, with the nearest event', () => {
+it('a request that no state handles is listed as not checked, with the nearest event', () => {
   const misspelt = protocol({ ...OPTIONS, node: chartWith({}), requests: [['n1', { type: 'og' }]] as never });
-  expect(errorOf(() => simulate(misspelt))).toContain(
-    '"requests" has the type "og", for which no state has a transition; the nearest event of the chart is "go"',
-  );
+  const gap = 'the request "og", for which no state has a transition (the nearest event is "go")';
+  expect(check(misspelt).text).toContain(gap);
+  expect(simulate(misspelt, { seeds: 1 })).toContain(gap);
 });
 
 it('a state that is never reached comes with the message that no state handles', () => {

@@ -1,4 +1,5 @@
 import { hasTransitionFor, listClients } from '../../../maelstrom/protocol/definition.ts';
+import { listUnhandledRequests } from '../../../maelstrom/protocol/names.ts';
 import { describeMembers } from '../../../maelstrom/protocol/roles.ts';
 import { counted, formatNumber } from '../../../util/format.ts';
 import { inWords } from '../../../util/usage.ts';
@@ -211,6 +212,7 @@ function listGaps({ options, workloadChecker, reactions: { cluster, coverage } }
   return [
     ...(options.crashes || !mayCrash ? [] : ['crashes (add --crashes 1)']),
     ...(workload !== null && requests.length === 0 ? ['clients (add "requests" to the protocol)'] : []),
+    ...listUnhandledRequests(cluster.protocol),
     ...describeUntaken(coverage.transitions),
     ...(workload === null ? [] : [...unserved].map((type) => `a successful reply to "${type}"`)),
   ];
