@@ -43,6 +43,12 @@ export class ClusterMetadata {
     return this.#members;
   }
 
+  /** Whether this node has the cluster's signing key, which is named after the cluster's id. */
+  get hasClusterKey(): boolean {
+    const { id, signingKeys = {} } = this.#metadata;
+    return id !== null && Object.hasOwn(signingKeys, id);
+  }
+
   /** Whether a node is a member or has been one. */
   hasEverBeenMember(node: string): boolean {
     return this.#metadata.memberships.some(([name]) => name === node);

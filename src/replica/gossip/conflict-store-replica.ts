@@ -561,9 +561,9 @@ export class ConflictStoreReplica implements Replica {
     return { type: 'versioned', reply, vc };
   }
 
-  /** The contexts of a node that signs them name only real writers, so they need no limit. */
+  /** A node with the cluster's key accepts only signed contexts. They name real writers, so they need no limit. */
   #checkContext(versions: Versions, context: VersionVector): NodeOutcome | null {
-    return this.#secret === undefined ? checkContextLimit(versions, context, this.#nodeCount) : null;
+    return this.metadata.hasClusterKey ? null : checkContextLimit(versions, context, this.#nodeCount);
   }
 
   #readSiblings(reply: 'kv_read_ok' | 'vv_read_ok', key: Json): NodeOutcome {

@@ -268,7 +268,7 @@ function parseContext(node: ConflictNode, key: string, { headers }: FastifyReque
   if (typeof vector !== 'string') return vector;
   if (vector === 'unknown')
     throw unavailable(
-      `${node.id} cannot verify Actorum-Context until it has met its cluster; ask another node`,
+      `${node.id} cannot verify Actorum-Context until it has met the node that issued it; ask another node`,
     );
   const problem =
     context.length > MAX_CONTEXT_BYTES

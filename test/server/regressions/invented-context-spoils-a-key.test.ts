@@ -14,8 +14,11 @@ ignoreStalls();
 const VV = ['--workload', 'lww-kv', '--mode', 'vv'];
 
 /** Builds a context with a correct checksum, and the signature of a real one. */
-function invent(real: string, key: string): string {
-  const vector = Array.from({ length: 100 }, (_, i) => [`n1@x${i}/*`, 5]);
+function invent(
+  real: string,
+  key: string,
+  vector = Array.from({ length: 100 }, (_, i) => [`n1@x${i}/*`, 5]),
+): string {
   const encoded = Buffer.from(JSON.stringify(vector)).toString('base64url');
   const [realVector, realChecksum, ...signature] = real.split('.');
   const computeChecksum = (text = '') => formatLanes(hashItem(key, `${text} actorum`));
@@ -48,6 +51,39 @@ it('an invented context is refused, and leaves no trace', async () => {
     { status: 400, body: { text: expect.stringContaining('has 20000 bytes, and the limit is 16384') } },
   ]);
   expect((await cluster.ask('n1', 'GET', '/registers/cart')).body).toEqual(before.body);
+});
+
+it('a node that trusts contexts limits their writers', async () => {
+  const cluster = await EmbeddedCluster.plan(['n1', 'n2']);
+  await cluster.run('n1', ...VV);
+  const { context } = (await cluster.ask('n1', 'PUT', '/kv/cart', 1)).body as { context: string };
+  const calls = Array.from({ length: 26 }, (_, call) => {
+    const vector = Array.from({ length: 40 }, (_, i) => [`x${call}y${i}`, 5]);
+    const unverifiable = invent(context, 'cart', vector).replace(/\w+(?=\.[^.]+$)/, 'unknown');
+    return { method: 'DELETE', path: '/kv/cart', headers: { 'actorum-context': unverifiable } };
+  });
+  const { body } = await cluster.ask('n1', 'POST', '/batch', calls);
+  expect(body[0].status).toBe(200);
+  expect(body.at(-1).body.text).toContain('the limit is 1000');
+});
+
+it('a member that has not met a replaced node sends its clients on, and accepts them afterwards', async () => {
+  const ids = ['n1', 'n2'];
+  const cluster = await EmbeddedCluster.start(ids, ...VV);
+  await Promise.all(ids.map((id) => cluster.stop(id)));
+  rmSync(join(cluster.directory, 'n1'), { recursive: true });
+  await cluster.run('n1', ...VV);
+  const client = connect(cluster.url('n1'), { deadlineMs: 60_000, timeoutMs: 60_000 });
+  const { context = '' } = await client.put('cart', 'old').finally(() => client.close());
+  const signed = { 'actorum-context': context, 'actorum-session': client.token };
+  await cluster.stop('n1');
+  await cluster.run('n2', ...VV);
+  for (const [name, value] of Object.entries(signed))
+    expect((await cluster.ask('n2', 'PUT', '/kv/cart', 'new', { [name]: value })).status).toBe(503);
+  await cluster.run('n1', ...VV);
+  await cluster.ready('n1');
+  expect((await cluster.ask('n2', 'PUT', '/kv/cart', 'new', signed)).status).toBe(200);
+  expect((await cluster.ask('n2', 'GET', '/kv/cart')).body.values).toEqual(['new']);
 });
 
 it('signatures stay valid after a replaced disk, a restore and new tokens', async () => {

@@ -143,7 +143,9 @@ export class ConflictNode {
       this.#streams,
     );
     this.#replica = replica;
-    const signer = new Signer(replica.metadata, { name: incarnationId, secret });
+    const reachesAllMembers = () =>
+      replica.peers.every(({ name, contact }) => contact === 'reachable' && this.isConnected(name));
+    const signer = new Signer(replica.metadata, { name: incarnationId, secret }, reachesAllMembers);
     this.#scope = { name: clusterName, signer, hasCredentials };
     for (const name of replica.names(this.mode)) this.#index(name, true);
     listen(replica.changes, (item) => {

@@ -34,7 +34,7 @@ const VECTOR = v.array(
 export type Scope = {
   readonly name: string;
   readonly signer: Signer;
-  /** Without credentials, any client may write anything. A node that cannot verify a signature then trusts it. */
+  /** Without credentials, any client may write anything. Until it has met its cluster, a node then trusts short contexts. */
   readonly hasCredentials: boolean;
 };
 
@@ -60,14 +60,20 @@ export function decodeContext(
   const [, encoded = '', checksum, signature = ''] = CONTEXT_PATTERN.exec(context) ?? [];
   if (checksum !== computeChecksum(scope, key, encoded)) return 'wrong';
   const verification = scope.signer.verify(toSignedText(key, encoded), signature);
-  if (verification === 'wrong' || (verification === 'unknown' && scope.hasCredentials)) return verification;
+  if (verification === 'wrong') return verification;
   const bytes = Buffer.from(encoded, 'base64url');
+  if (verification === 'unknown' && !mayTrust(scope, bytes)) return verification;
   try {
     const plain = bytes[0] === BRACKET ? bytes : inflateSync(bytes, { maxOutputLength: MAX_INFLATED_BYTES });
     return v.parse(VECTOR, fromJson(plain.toString()));
   } catch {
     return 'wrong';
   }
+}
+
+/** Whether a node accepts a vector whose signature it cannot verify. It never decompresses one. */
+function mayTrust({ hasCredentials, signer }: Scope, bytes: Buffer): boolean {
+  return !hasCredentials && !signer.hasClusterKey && bytes[0] === BRACKET && bytes.length <= MAX_PLAIN_BYTES;
 }
 
 function toSignedText(key: string, encoded: string): string {

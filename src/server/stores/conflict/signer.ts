@@ -4,7 +4,10 @@ import type { ClusterMetadata } from '../../../replica/gossip/cluster-metadata.t
 /** A signature has the first 128 bits of its HMAC. */
 const SIGNATURE_BYTES = 16;
 
-/** `unknown` if this node has not met its cluster, and lacks the key. Another node may have it. */
+/** Starts the name of a key that a node has added before it met its cluster. */
+const OWN_KEY_PREFIX = '_';
+
+/** `unknown` if this node lacks the key, but a member may have it. */
 export type Verification = 'valid' | 'wrong' | 'unknown';
 
 /**
@@ -14,29 +17,40 @@ export type Verification = 'valid' | 'wrong' | 'unknown';
 export class Signer {
   readonly #metadata: ClusterMetadata;
   readonly #ownKey: { readonly name: string; readonly secret: string };
+  readonly #reachesAllMembers: () => boolean;
 
   /** @param ownKey is added to the metadata if this node must sign before it knows any key */
-  constructor(metadata: ClusterMetadata, ownKey: { readonly name: string; readonly secret: string }) {
+  constructor(
+    metadata: ClusterMetadata,
+    ownKey: { readonly name: string; readonly secret: string },
+    reachesAllMembers: () => boolean,
+  ) {
     this.#metadata = metadata;
-    this.#ownKey = ownKey;
+    this.#ownKey = { ...ownKey, name: OWN_KEY_PREFIX + ownKey.name };
+    this.#reachesAllMembers = reachesAllMembers;
+  }
+
+  get hasClusterKey(): boolean {
+    return this.#metadata.hasClusterKey;
   }
 
   /** This may add a key, so a client may get the signature only when the changes of this turn are durable. */
   sign(text: string): string {
     const { name, secret } = this.#ownKey;
     if (this.#metadata.value.signingKeys === undefined) this.#metadata.addSigningKey(name, secret);
-    return this.#signWith(this.#clusterKeyName ?? Object.keys(this.#metadata.value.signingKeys!)[0]!, text);
+    const { id, signingKeys } = this.#metadata.value;
+    return this.#signWith(this.hasClusterKey ? id! : Object.keys(signingKeys!)[0]!, text);
   }
 
   verify(text: string, signature: string): Verification {
     const name = signature.split('.', 1)[0]!;
-    if (!this.#hasKey(name)) return this.#clusterKeyName === null ? 'unknown' : 'wrong';
+    if (!this.#hasKey(name)) return this.#mayLearnKey(name) ? 'unknown' : 'wrong';
     return isSameSignature(signature, this.#signWith(name, text)) ? 'valid' : 'wrong';
   }
 
-  get #clusterKeyName(): string | null {
-    const { id } = this.#metadata.value;
-    return id !== null && this.#hasKey(id) ? id : null;
+  /** An unreachable member may have started empty, and have added a key of its own. */
+  #mayLearnKey(name: string): boolean {
+    return !this.hasClusterKey || (name.startsWith(OWN_KEY_PREFIX) && !this.#reachesAllMembers());
   }
 
   #hasKey(name: string): boolean {

@@ -15,10 +15,11 @@ import { Prng } from '../../../../src/util/prng.ts';
 import { MORE } from '../../../support/more.ts';
 
 /** The scope of a node with one key. It has met its cluster if `id` is the name of that key. */
-function createScope(id: string | null, name: string, secret: string) {
+function createScope(id: string | null, name: string, secret: string, reachesAllMembers = true) {
   const metadata = new ClusterMetadata({ ...createMetadata(['n1']), id }, () => {});
   if (id !== null) metadata.addSigningKey(name, secret);
-  return { name: 'shop', metadata, signer: new Signer(metadata, { name, secret }), hasCredentials: true };
+  const signer = new Signer(metadata, { name, secret }, () => reachesAllMembers);
+  return { name: 'shop', metadata, signer, hasCredentials: true };
 }
 
 const SHOP = createScope('a', 'a', 'secret');
@@ -59,6 +60,8 @@ it('a node that has not met its cluster trusts an intact context only if it has 
   expect(decodeContext(guarded, 'k', context)).toBe('unknown');
   expect(decodeContext(open, 'k', context)).toEqual([['n1@a', 1]]);
   expect(decodeContext(open, 'other', context)).toBe('wrong');
+  const long = Array.from({ length: 100 }, (_, i) => [`n1@x${i}`, 1] as const);
+  expect(decodeContext(open, 'k', encodeContext(SHOP, 'k', long))).toBe('unknown');
   for (const count of [0, 1.5, MAX_COUNT + 1, 1e300])
     expect(decodeContext(open, 'k', encodeContext(FORGER, 'k', [['n1', count]]))).toBe('wrong');
 });
@@ -72,6 +75,13 @@ it('what a node has signed before it met its cluster is valid afterwards', () =>
   expect([node, cluster].map((scope) => decodeContext(scope, 'k', early))).toEqual([[], []]);
   // A backup from before the meeting has only the cluster's key.
   expect(decodeContext(SHOP, 'k', encodeContext(node, 'k', []))).toEqual([]);
+});
+
+it("an unreachable member may have a key of its own, but not another cluster's", () => {
+  const member = { ...createScope('a', 'a', 'secret', false), hasCredentials: false };
+  const issuers = [createScope(null, 'own', 'own secret'), OTHER, FORGER];
+  const results = issuers.map((issuer) => decodeContext(member, 'k', encodeContext(issuer, 'k', [])));
+  expect(results).toEqual(['unknown', 'wrong', 'wrong']);
 });
 
 it('refuses a context above the limit, even with a signature', () => {
