@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { Validator } from '@seriousme/openapi-schema-validator';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { connect } from '../../../src/client/index.ts';
-import { requestJson } from '../../../src/host/request-json.ts';
+import { fetchTrusting, requestJson } from '../../../src/host/request-json.ts';
 import { ItemJournal } from '../../../src/replica/gossip/item-journal.ts';
 import { MAX_SIBLINGS } from '../../../src/replica/gossip/siblings-limit.ts';
 import { directoryStorage } from '../../../src/replica/open-disk.ts';
@@ -351,6 +351,34 @@ it.skipIf(!isInstalled('openssl'))('serves and replicates over TLS', async () =>
   await expect
     .poll(() => requestJson(`${n2.url}/kv/k`, { ca }), PATIENT)
     .toMatchObject({ body: { values: ['a'] } });
+});
+
+it.skipIf(!isInstalled('openssl'))('accepts its signatures after a change of all certificates', async () => {
+  const [folder, options] = [makeFolder(), await pair()];
+  const tls = { cert: join(folder, 'cert'), key: join(folder, 'key'), ca: join(folder, 'ca') };
+  const startWithNewCa = () => {
+    const pems = createAuthority()('node');
+    for (const [name, pem] of Object.entries(pems)) writeFileSync(join(folder, name), pem);
+    const start = async (own: NodeOptions) => {
+      const { url, stop } = await startConflictNode({ ...own, tls, dataDir: join(folder, own.id!) });
+      await expect
+        .poll(() => requestJson(`${url}/ready`, { ca: pems.ca }), PATIENT)
+        .toMatchObject({ status: 200 });
+      const client = connect(url, { fetch: fetchTrusting(pems.ca), deadlineMs: 60_000, timeoutMs: 60_000 });
+      onTestFinished(() => client.close());
+      return { client, stop };
+    };
+    return Promise.all([start(options[0]), start(options[1])]);
+  };
+  const before = await startWithNewCa();
+  const { client: writer } = before[0];
+  const { context = '' } = await writer.put('k', 'old');
+  await Promise.all(before.map(({ stop }) => stop()));
+  for (const { client } of await startWithNewCa()) {
+    const session = client.session(writer.token);
+    await session.put('k', 'new', { context });
+    expect((await session.siblings('k')).values).not.toContain('old');
+  }
 });
 
 describe('maintenance', () => {
