@@ -31,7 +31,7 @@ export class PeerWire {
   }
 
   send(src: string, to: string, body: { readonly [name: string]: Json }): void {
-    for (const tracer of this.tracers) tracer.sent(src, to, body as { readonly type: string });
+    for (const tracer of this.tracers) tracer.sent(src, to, omitKeys(body as { readonly type: string }));
     // Append and snapshot requests must be delivered in order. A heartbeat must not overtake log entries, and a
     // retransmitted snapshot chunk (which may be truncated) must not overtake the original chunk.
     const isOrdered = body.type === 'append.request' || body.type === 'snapshot.request';
@@ -53,7 +53,7 @@ export class PeerWire {
       }
       for (const tracer of this.tracers) {
         const { from: _, ...body } = decoded.message;
-        tracer.heard(from, this.#id, body);
+        tracer.heard(from, this.#id, omitKeys(body));
       }
       messages.push(decoded.message);
     }
@@ -83,6 +83,13 @@ export class PeerWire {
     this.#reported.add(text);
     emit(this.#streams.notices, { kind: 'unreadable message', text });
   }
+}
+
+/** Removes the conflict store's signing keys from a message. People share traces, and these keys are never replaced. */
+function omitKeys<Body extends { readonly type: string }>(body: Body): Body {
+  if (!('metadata' in body) || !isFields(body.metadata)) return body;
+  const { signingKeys: _, ...metadata } = body.metadata;
+  return { ...body, metadata };
 }
 
 /** A message with log entries is a list: the rest of the message, and then the entries. */

@@ -3,11 +3,13 @@
 
 import { cpSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { expect, it } from 'vitest';
+import { expect, it, onTestFinished, vi } from 'vitest';
 import { connect } from '../../../src/client/index.ts';
+import { ClusterMetadata } from '../../../src/replica/gossip/cluster-metadata.ts';
 import { formatLanes, hashItem } from '../../../src/replica/gossip/digest-trie.ts';
 import { ignoreStalls } from '../../support/stalls.ts';
 import { EmbeddedCluster } from '../embedded-cluster.ts';
+import { readText, sendPlainly } from '../plain-request.ts';
 
 ignoreStalls();
 
@@ -134,4 +136,23 @@ it('signatures stay valid after a replaced disk, a restore and new tokens', asyn
   for (const id of ids)
     for (const headers of [signed, { 'actorum-context': late }])
       expect((await ask(id, 'PUT', '/kv/cart', id, headers)).status).toBe(200);
+});
+
+it('no response, trace or log shows a signing key', async () => {
+  const addSigningKey = vi.spyOn(ClusterMetadata.prototype, 'addSigningKey');
+  onTestFinished(() => addSigningKey.mockRestore());
+  const cluster = await EmbeddedCluster.plan(['n1', 'n2']);
+  await cluster.run('n1', ...VV);
+  const trace = readText(await sendPlainly(`${cluster.url('n1')}/trace`), (text) =>
+    text.includes('last-key'),
+  );
+  await cluster.run('n2', ...VV);
+  await cluster.ready('n2');
+  await cluster.ask('n1', 'PUT', '/kv/last-key', 1);
+  const texts = [await trace, cluster.log('n1'), cluster.log('n2')];
+  expect(texts[0]).toContain('gossip.hello');
+  for (const path of ['/status', '/metrics', '/members', '/ready', '/kv', '/registers/last-key'])
+    texts.push(await readText(await sendPlainly(cluster.url('n1') + path)));
+  const [, secret] = addSigningKey.mock.calls[0]!;
+  expect(texts.filter((text) => text.includes(secret))).toEqual([]);
 });
