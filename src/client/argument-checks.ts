@@ -1,4 +1,5 @@
 import * as v from 'valibot';
+import { nameClass } from '../util/format.ts';
 import { inBrief } from './request-failed.ts';
 import { isThenable } from './wire/rich-json.ts';
 
@@ -77,6 +78,6 @@ export function describeArgument(value: unknown): string {
   if (typeof value !== 'object' || value === null) return inBrief(value);
   if (Array.isArray(value)) return value.length === 0 ? 'an empty list' : 'a list';
   if (isThenable(value)) return 'a promise';
-  if (!v.is(PLAIN_OBJECT, value)) return `an instance of ${(value as object).constructor?.name || 'a class'}`;
+  if (!v.is(PLAIN_OBJECT, value)) return `an instance of ${nameClass(value as object)}`;
   return `{${Object.keys(value).slice(0, 6).join(', ')}}`;
 }

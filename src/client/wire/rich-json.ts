@@ -1,4 +1,5 @@
 import { fromJson, type JsonText, TYPES_MARK } from '../../../machines/json.ts';
+import { nameClass } from '../../util/format.ts';
 import {
   binaryKindOf,
   decodeBytes,
@@ -174,7 +175,7 @@ function keepMessage(original: unknown, json: unknown): unknown {
 /** Describes a value of which its kind in `$types` would lose a part. Null for any other. */
 function describeKindLoss(value: unknown, kind: string): string | null {
   if (typeof value !== 'object' || value === null || kind === 'Error' || kind === 'Buffer') return null;
-  if (isBinary(value)) return isBuiltInBinary(value) ? null : `a ${value.constructor.name}`;
+  if (isBinary(value)) return isBuiltInBinary(value) ? null : describeInstance(value);
   const field = findAddedField(value);
   return field === undefined ? null : `a ${kind} with the field "${field}"`;
 }
@@ -207,7 +208,11 @@ function describeJsonLoss(value: unknown, converted: unknown): string | null {
     typeof value === 'object'
       ? value !== null && isEmptiedByJson(value)
       : typeof value === 'function' || typeof value === 'symbol';
-  return isLost ? `a ${(value as object).constructor?.name}` : null;
+  return isLost ? describeInstance(value as object) : null;
+}
+
+function describeInstance(value: object): string {
+  return value.constructor?.name ? `a ${value.constructor.name}` : `an instance of ${nameClass(value)}`;
 }
 
 /** Reports whether an array has fields besides its items, as the result of `RegExp.exec` has. */

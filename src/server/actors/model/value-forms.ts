@@ -6,6 +6,7 @@ import {
   isBuiltInBinary,
 } from '../../../client/wire/bytes.ts';
 import { errorFieldsOf, findAddedField, kindOf } from '../../../client/wire/rich-json.ts';
+import { nameClass } from '../../../util/format.ts';
 import { encodeRowsMetadata } from './rows.ts';
 import { formatDate, PLAIN, TAG } from './tagged-json.ts';
 
@@ -149,8 +150,7 @@ export function hasSymbolData(value: object): boolean {
 function explainUnstorable(value: object): string {
   if (typeof (value as Fields).then === 'function') return 'it is a promise; invoke it, and keep its output';
   if ('sessionId' in value && 'send' in value) return 'it is an actor that this one has not spawned';
-  const { name = 'a class' } = value.constructor ?? {};
-  return `it is an instance of ${name}; add the class to meta.classes, or keep its data in plain fields`;
+  return `it is an instance of ${nameClass(value)}; add the class to meta.classes, or keep its data in plain fields`;
 }
 
 export function isJsonPrimitive(value: unknown): boolean {

@@ -271,6 +271,7 @@ it.each([
     { a: new (class Pool {})() },
     'context.a cannot be stored: it is an instance of Pool; add the class to meta.classes',
   ],
+  [{ a: new (class {})() }, 'context.a cannot be stored: it is an instance of a class without a name; add'],
   [{ a: new (class Cache extends Map {})() }, 'context.a cannot be stored: it is an instance of Cache'],
   [{ a: Object.assign(Object('ab'), { x: 1 }) }, 'context.a cannot be stored: this String has the field "x"'],
   [{ a: /b/.exec('b') }, 'context.a cannot be stored: this Array has the field "index"'],
