@@ -7,6 +7,7 @@ import { Command, Option } from 'commander';
 import { isInstalled } from '../test/support/programs.ts';
 import { move } from './interop/etcd-move.ts';
 import { etcdctl } from './interop/etcdctl.ts';
+import { failover } from './interop/failover.ts';
 import { guides } from './interop/guides.ts';
 import { kubernetes } from './interop/kubernetes.ts';
 import { mermaid } from './interop/mermaid.ts';
@@ -26,6 +27,7 @@ import { type Recipe, Workspace } from './interop/workspace.ts';
 const RECIPES: Record<string, Recipe> = {
   etcdctl,
   patroni,
+  failover,
   kubernetes,
   move,
   guides,

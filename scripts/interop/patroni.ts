@@ -12,7 +12,7 @@ import { eventually, type Recipe, signalIfRunning, type Workspace } from './work
 const TTL_SECONDS = 20;
 const LEADER_KEY = '/service/shop/leader';
 const NOBODY = 65_534;
-const password = randomUUID();
+export const password = randomUUID();
 
 export const patroni: Recipe = {
   needs: { patroni: "Debian's patroni and python3-etcd", [POSTGRES_PROGRAM]: "Debian's postgresql" },
@@ -51,8 +51,16 @@ export const patroni: Recipe = {
   },
 };
 
-/** Starts Patroni, which starts PostgreSQL. */
-async function startDatabase(workspace: Workspace, name: string, hosts: readonly string[]) {
+/**
+ * Starts Patroni, which starts PostgreSQL.
+ * @param settings further ones of the cluster's dynamic configuration
+ */
+export async function startDatabase(
+  workspace: Workspace,
+  name: string,
+  hosts: readonly string[],
+  settings = {},
+) {
   const [api, address] = (await freePorts(2)).map((port) => `127.0.0.1:${port}`);
   const home = join(workspace.dir, name);
   const config = {
@@ -62,7 +70,7 @@ async function startDatabase(workspace: Workspace, name: string, hosts: readonly
     restapi: { listen: api, connect_address: api },
     watchdog: { mode: 'off' },
     bootstrap: {
-      dcs: { ttl: TTL_SECONDS, loop_wait: 2, retry_timeout: 9 },
+      dcs: { ttl: TTL_SECONDS, loop_wait: 2, retry_timeout: 9, ...settings },
       initdb: ['no-sync', { auth: 'scram-sha-256' }],
     },
     postgresql: {
@@ -100,5 +108,5 @@ async function startDatabase(workspace: Workspace, name: string, hosts: readonly
     await client.connect();
     return (await client.query(sql).finally(() => client.end())).rows;
   };
-  return { kill, query };
+  return { name, address, api, program, kill, query };
 }

@@ -8,10 +8,11 @@ import type { Logger } from '../../../host/log.ts';
 import { hash } from '../../../util/hash.ts';
 import { UsageError } from '../../../util/usage.ts';
 import { ClusterFormat, describeWriter, isSupported } from '../../../wire/format.ts';
+import { isAway, type Use } from './host.ts';
 import type { PostgresPool } from './pool.ts';
+import { Primary } from './primary.ts';
 import { queryReadCommitted } from './read-committed.ts';
 import { MIGRATIONS } from './schema.ts';
-import { enforce } from './security.ts';
 import { parseUrl } from './url.ts';
 
 class StatementTimeout extends Error {
@@ -80,30 +81,7 @@ export type DatabaseOptions = {
   readonly log: Logger;
 };
 
-/**
- * The sizes of the three connection pools. `owner` serves lease renewals, actor loads and commits. `reads` serves
- * client reads, which have their own pool so that they cannot starve lease renewals. `transactions` has capacity for eight
- * backups and one restore; a backup holds its connection until the client has downloaded it.
- */
-const CONNECTIONS = { owner: 4, reads: 6, transactions: 9 } as const;
-type Use = keyof typeof CONNECTIONS;
 const CONNECT_MS = 3000;
-/**
- * With `sslmode=prefer` or `allow`, a rejected connection is retried with TLS toggled. New connections then keep using
- * that fallback setting for this long.
- */
-const FALLBACK_MS = 10_000;
-/**
- * Matches the connection errors that trigger a retry with TLS toggled: no TLS support on the server, a failed
- * handshake, or rejected authentication.
- */
-const REFUSED_WAY = /^28|^08P01|^EPROTO|SSL|TLS/;
-/** Matches the error codes which mean that the server is unreachable, starting, stopping or out of connections. */
-const AWAY_CODE =
-  /^(?:ECONN|ENOTFOUND|EAI_AGAIN|E(?:HOST|NET)(?:UNREACH|DOWN)|ETIMEDOUT|EPIPE|ENOENT|57P0|53300)/;
-/** Matches the error messages with which the `pg` driver and PgBouncer report an unavailable server. */
-const AWAY_TEXT =
-  /^Connection terminated|timeout|has not responded|server login has been failing|server conn crashed/;
 /** The context in which an OpenTelemetry SDK records no spans, as `suppressTracing` of @opentelemetry/core builds it. */
 const UNTRACED = ROOT_CONTEXT.setValue(
   createContextKey('OpenTelemetry SDK Context Key SUPPRESS_TRACING'),
@@ -136,7 +114,8 @@ export class Database {
   /** The format that this worker writes. It follows the column `store.version`. */
   readonly format = new ClusterFormat();
   readonly #options: DatabaseOptions;
-  readonly #pools: { readonly [use in Use]: pg.Pool };
+  /** Where connections come from: the hosts of a URL, or the application's own pool. */
+  readonly #source: Primary | pg.Pool;
   /** The checked-out connections. Each key is a function that destroys one connection, and the value names its pool. */
   readonly #busy = new Map<() => void, Use>();
   /**
@@ -149,9 +128,6 @@ export class Database {
    * replaced.
    */
   #timeouts = 0;
-  /** True if `sslmode` is `prefer` or `allow`, so that a rejected connection can be retried with TLS toggled. */
-  readonly #hasFallback: boolean = false;
-  #fallbackUntilMs = 0;
   #cluster: string | undefined;
   readonly #timeoutsAtUse = new WeakMap<pg.PoolClient, number>();
 
@@ -159,33 +135,11 @@ export class Database {
   constructor(options: DatabaseOptions) {
     const { store, timeoutMs } = options;
     this.#options = options;
-    if (typeof store !== 'string') {
-      this.#pools = { owner: store as pg.Pool, reads: store as pg.Pool, transactions: store as pg.Pool };
-      this.title = 'the database of the pool';
-      return;
-    }
-    const connectionTimeoutMillis = Math.max(timeoutMs, CONNECT_MS);
-    const [config, fallback] = parseUrl(store, options.option);
-    const { host, port, database } = new pg.Client(config);
-    this.#hasFallback = fallback !== undefined;
-    const next = () => (this.#isFallingBack ? fallback : config);
-    class Client extends pg.Client {
-      constructor() {
-        super({ ...next(), connectionTimeoutMillis });
-        enforce(this, config);
-        // Close the socket on error. The driver leaks it after client-side errors, such as a missing password.
-        this.connection.once('error', () => this.connection.stream.destroy());
-      }
-    }
-    // Ignore errors on idle connections. If the problem persists, the next statement fails and reports it.
-    const createPool = (max: number) =>
-      new pg.Pool({ Client, max, connectionTimeoutMillis }).on('error', ignore);
-    this.#pools = {
-      owner: createPool(CONNECTIONS.owner),
-      reads: createPool(CONNECTIONS.reads),
-      transactions: createPool(CONNECTIONS.transactions),
-    };
-    this.title = `the database ${database ?? 'without a name'} at ${host}:${port}`;
+    this.#source =
+      typeof store === 'string'
+        ? new Primary(parseUrl(store, options.option), Math.max(timeoutMs, CONNECT_MS), options.log)
+        : (store as pg.Pool);
+    this.title = this.#source instanceof Primary ? this.#source.title : 'the database of the pool';
   }
 
   /** Runs a latency-critical SQL statement (a lease renewal, an actor load or a commit) with a short timeout. */
@@ -267,7 +221,7 @@ export class Database {
       return names!;
     } catch (error) {
       if (!(error instanceof DatabaseFailure)) throw error;
-      if (AWAY_CODE.test(error.code) || AWAY_TEXT.test(error.message))
+      if (isAway(error))
         throw new DatabaseAway(
           `cannot reach ${this.title}: ${error.message}`,
           'check the host and the port, and that the server is running',
@@ -299,8 +253,7 @@ export class Database {
   /** Aborts running statements and closes all connections. A pool supplied by the application is left open. */
   async close(): Promise<void> {
     for (const destroy of this.#busy.keys()) destroy();
-    if (typeof this.#options.store === 'string')
-      await Promise.all(Object.values(this.#pools).map((pool) => pool.end()));
+    if (this.#source instanceof Primary) await this.#source.close();
   }
 
   /**
@@ -314,15 +267,15 @@ export class Database {
   }
 
   /**
-   * Checks out a connection from `pool`. Discards any that were last used before the latest `query` timeout, and any
+   * Checks out a connection. Discards any that were last used before the latest `query` timeout, and any
    * with an open transaction. An application's own pool can contain the latter if one of its ROLLBACKs timed out.
    */
-  async #connect(pool: pg.Pool): Promise<pg.PoolClient> {
-    const { store, timeoutMs } = this.#options;
+  async #connect(use: Use): Promise<pg.PoolClient> {
+    const source = this.#source;
     for (;;) {
-      const client = await (typeof store === 'string'
-        ? this.#connectEitherWay(pool)
-        : connectWithin(pool, Math.max(timeoutMs, CONNECT_MS)));
+      const client = await (source instanceof Primary
+        ? source.connect(use)
+        : connectWithin(source, Math.max(this.#options.timeoutMs, CONNECT_MS)));
       const isStale = (this.#timeoutsAtUse.get(client) ?? this.#timeouts) < this.#timeouts;
       this.#timeoutsAtUse.set(client, this.#timeouts);
       // Older versions of the `pg` driver lack `getTransactionStatus`. Assume an idle connection there.
@@ -332,37 +285,18 @@ export class Database {
     }
   }
 
-  get #isFallingBack(): boolean {
-    return monotonicMs() < this.#fallbackUntilMs;
-  }
-
-  /** Checks out a connection. With `sslmode=prefer` or `allow`, a rejected attempt is retried once with TLS toggled. */
-  async #connectEitherWay(pool: pg.Pool): Promise<pg.PoolClient> {
-    const wasFallingBack = this.#isFallingBack;
-    try {
-      return await pool.connect();
-    } catch (first) {
-      if (!this.#hasFallback || !REFUSED_WAY.test(getErrorCode(first))) throw first;
-      this.#fallbackUntilMs = wasFallingBack ? 0 : monotonicMs() + FALLBACK_MS;
-      return pool.connect().catch((second) => {
-        this.#fallbackUntilMs = 0;
-        // Both attempts failed, so throw the more useful error. For example, prefer "wrong password" to an error that
-        // only says that the server rejects the other TLS setting.
-        throw /^28000|does not support SSL/.test(getErrorCode(second)) &&
-          !/does not support SSL/.test(getErrorCode(first))
-          ? first
-          : second;
-      });
-    }
-  }
-
   /** Statements are polls, or serve many requests at once. An instrumented driver would start a trace for each. */
   #with<T>(use: Use, timeoutMs: number, run: (query: Query) => Promise<T>): Promise<T> {
-    return context.with(UNTRACED, () => this.#withConnection(use, timeoutMs, run));
+    return context.with(UNTRACED, () =>
+      this.#withConnection(use, timeoutMs, run).catch((error) => {
+        if (error instanceof DatabaseFailure && this.#source instanceof Primary) this.#source.recheck();
+        throw error;
+      }),
+    );
   }
 
   async #withConnection<T>(use: Use, timeoutMs: number, run: (query: Query) => Promise<T>): Promise<T> {
-    const client = await this.#connect(this.#pools[use]).catch((error) => {
+    const client = await this.#connect(use).catch((error) => {
       throw new DatabaseFailure(error, false);
     });
     // Without an error listener, a connection that breaks between two statements would crash the process.
@@ -526,12 +460,6 @@ function failOnSilence<T>(client: pg.PoolClient, ms: number, result: Promise<T>)
     watch(socket.bytesRead);
     result.then(resolve, reject).finally(() => timers.clearAll());
   });
-}
-
-/** Returns the code of a driver error, or its message if it has no code. */
-function getErrorCode(error: unknown): string {
-  const { code, message } = error as Error & { code?: string };
-  return code ?? message;
 }
 
 function formatCall(name: string, values: readonly unknown[]): string {

@@ -47,6 +47,8 @@ type Call = {
   readonly endMs: number;
   /** The time until which the caller waits. It is never after `endMs`. */
   readonly deadlineMs: number;
+  /** Whether the caller has named a deadline. Such a caller retries by itself, and gives up on a silent worker. */
+  readonly hasDeadline: boolean;
   readonly resolve: (response: StoreResponse) => void;
   /** The worker process that the request was last sent to, or null while the actor has no reachable owner. */
   at: string | null;
@@ -64,6 +66,8 @@ type Call = {
  * with the default lease.
  */
 const REQUEST_MS = 5000;
+/** A request without an owner is refused this long before its caller's deadline, so that the refusal arrives in time. */
+const REFUSAL_MARGIN_MS = 400;
 const TICK_MS = 20;
 /** A forwarded request is resent after this long without a response, because the transport may drop messages. */
 const RESEND_MS = 1000;
@@ -119,8 +123,11 @@ export class Router {
     return new Promise((respond) => {
       const name = nameOf(op.actor, op.id);
       const server = this.#routes[partitionOf(name)];
+      const isOutage = this.#worker.outageReason !== null;
       const resolve =
-        timeoutMs === undefined ? respond : this.#shedder.admit(op, 0, timeoutMs, respond, server);
+        timeoutMs === undefined || isOutage
+          ? respond
+          : this.#shedder.admit(op, 0, timeoutMs, respond, server);
       if (resolve === null) return;
       const [number, nowMs] = [++this.#latestNumber, monotonicMs()];
       const call: Call = {
@@ -130,6 +137,7 @@ export class Router {
         forwardKey: null,
         endMs: nowMs + REQUEST_MS,
         deadlineMs: nowMs + Math.min(REQUEST_MS, timeoutMs ?? REQUEST_MS),
+        hasDeadline: Number.isFinite(timeoutMs),
         resolve,
         at: null,
         sentMs: 0,
@@ -137,7 +145,8 @@ export class Router {
         receivers: new Set(),
       };
       this.#calls.set(number, call);
-      this.#dispatch(call);
+      if (isOutage && call.hasDeadline) this.#giveUp(call, this.#explainTimeout(call));
+      else this.#dispatch(call);
     });
   }
 
@@ -302,7 +311,7 @@ export class Router {
     let isWaiting = false;
     for (const call of this.#calls.values()) {
       const { name, at, sentMs, endMs } = call;
-      if (nowMs > endMs) this.#giveUp(call, this.#explainTimeout(call));
+      if (nowMs > endMs || this.#isStranded(call, nowMs)) this.#giveUp(call, this.#explainTimeout(call));
       else if (at !== this.#own) {
         const isOnItsWay = at === this.#routes[partitionOf(name)] && this.#connected.has(at);
         if (!isOnItsWay || nowMs > sentMs + RESEND_MS) this.#dispatch(call);
@@ -310,6 +319,12 @@ export class Router {
       }
     }
     return isWaiting;
+  }
+
+  /** Whether a request that cannot have been applied should be refused now, while its caller still listens. */
+  #isStranded({ hasDeadline, copies, deadlineMs }: Call, nowMs: number): boolean {
+    const isHopeless = this.#worker.outageReason !== null || nowMs > deadlineMs - REFUSAL_MARGIN_MS;
+    return hasDeadline && copies === 0 && isHopeless;
   }
 
   #explainTimeout({ name, at }: Call): string {

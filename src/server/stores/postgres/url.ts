@@ -2,11 +2,16 @@ import { userInfo } from 'node:os';
 import type { ClientConfig } from 'pg';
 import { parse, toClientConfig } from 'pg-connection-string';
 import { describeFileError, formatFileOption } from '../../../host/secret-files.ts';
-import { UsageError } from '../../../util/usage.ts';
+import { oneOf, UsageError } from '../../../util/usage.ts';
 import { buildTlsOptions, checkSecurity, type Demands, SECURITY_VARIABLES } from './security.ts';
 
 type Config = ClientConfig & Demands;
+/** The preferred connection config of one host, and a fallback config if `sslmode` allows one. */
+export type HostConfigs = readonly [Config, Config?];
 
+const DEFAULT_PORT = 5432;
+/** The values of `target_session_attrs` that allow the primary. A worker uses no other server. */
+const SESSION_ATTRIBUTES = ['any', 'read-write', 'primary'];
 /** The `sslmode` values that permit an unencrypted connection. */
 const PLAIN_MODES = ['disable', 'allow', 'prefer'];
 const SSL_MODES = [...PLAIN_MODES, 'require', 'verify-ca', 'verify-full'];
@@ -23,10 +28,10 @@ const URL_HINT =
  * variables, interprets `sslmode` differently, and can connect to the wrong database (see
  * findings/pg-url-names-another-database.sh).
  * @param option the option name to use in error messages. Errors never include the URL, which may contain a password
- * @returns the preferred connection config, and a fallback config if `sslmode` allows one
+ * @returns the configs of each host, in the order of the URL
  * @throws UsageError if the URL is malformed or has unsupported parameters
  */
-export function parseUrl(store: string, option: string): readonly [Config, Config?] {
+export function parseUrl(store: string, option: string): readonly HostConfigs[] {
   const [, base = '', query = ''] = /^([^?]*)\??(.*)$/s.exec(store) ?? [];
   const parameters = new URLSearchParams(query);
   parameters.set('uselibpqcompat', 'true');
@@ -38,16 +43,21 @@ export function parseUrl(store: string, option: string): readonly [Config, Confi
     if (needsTls && name === 'sslmode' && PLAIN_MODES.includes(value ?? '')) continue;
     if (value) parameters.set(name, value);
   }
-  const [, hosts = '', path = ''] = /^[^/]*\/\/(?:[^/]*@)?([^/]*)\/?(.*)$/s.exec(base) ?? [];
+  const [, head = base, hosts = '', tail = ''] = /^([^/]*\/\/(?:[^/]*@)?)([^/]*)(.*)$/s.exec(base) ?? [];
+  const path = tail.slice(1);
   if (misplacesPassword(base, path, parameters)) throw new UsageError(`${option}: it is not a URL`, URL_HINT);
   const formatParameter = (name: string) => variables.get(name) ?? name;
   const mode = readSslMode(parameters, option, formatParameter('sslmode'));
   let config: Config;
+  let listed: readonly ClientConfig[];
   try {
     const database = parameters.get('dbname') ?? decodeURIComponent(path);
     // Escape bare spaces, `#` and `%` first. A bare space or `%` makes the parser decode other parameters incorrectly.
-    const url = `${base.replace(/[ #]|%(?![\da-f]{2})/gi, encodeURIComponent)}?${parameters}`;
-    config = hosts.includes(',') ? { host: hosts } : toClientConfig(parse(url));
+    const encode = (text: string) => text.replace(/[ #]|%(?![\da-f]{2})/gi, encodeURIComponent);
+    listed = hosts
+      .split(',')
+      .map((host) => toClientConfig(parse(`${encode(head + host + tail)}?${parameters}`)));
+    config = listed[0]!;
     config = {
       fallback_application_name: 'actorum',
       keepAlive: true,
@@ -68,14 +78,40 @@ export function parseUrl(store: string, option: string): readonly [Config, Confi
       error instanceof TypeError || error instanceof URIError ? 'it is not a URL' : (error as Error).message;
     throw new UsageError(`${option}: ${reason}`, URL_HINT);
   }
-  if (config.host?.includes(','))
-    throw new UsageError(
-      `${option} names several hosts`,
-      'use a single host that points to the primary, by DNS or a proxy',
-    );
   const given = Object.fromEntries(parameters);
   checkSecurity(given, option, formatParameter);
+  if (given.target_session_attrs)
+    oneOf(`${option}: target_session_attrs`, given.target_session_attrs, SESSION_ATTRIBUTES);
   config = addSecurity(config, given, option);
+  return listAddresses(listed, given, option).map((address) =>
+    addFallback({ ...config, ...address }, mode, given),
+  );
+}
+
+/**
+ * Pairs the hosts with their ports, as libpq does. Each list comes from a parameter, from the URL's authority or from
+ * the environment. A single port applies to all hosts.
+ * @param listed the config of each host in the authority
+ */
+function listAddresses(listed: readonly ClientConfig[], given: Record<string, string>, option: string) {
+  const join = (field: 'host' | 'port') => listed.map((config) => config[field] ?? '').join();
+  const hosts = (given.host || join('host') || process.env.PGHOST || '').split(',');
+  const ports = (given.port || join('port') || process.env.PGPORT || '').split(',');
+  if (ports.length !== 1 && ports.length !== hosts.length)
+    throw new UsageError(
+      `${option}: the number of ports is ${ports.length}, and that of hosts is ${hosts.length}`,
+      'name one port for all hosts, or one for each',
+    );
+  if (hosts.length === 1) return [{}];
+  if (ports.some((port) => !/^\d*$/.test(port)))
+    throw new UsageError(`${option}: a port is not a number`, URL_HINT);
+  return hosts.map((host, at) => ({
+    host: host || 'localhost',
+    port: Number(ports[at] ?? ports[0]) || DEFAULT_PORT,
+  }));
+}
+
+function addFallback(config: Config, mode: string | undefined, given: Record<string, string>): HostConfigs {
   if (mode !== 'prefer' && mode !== 'allow') return [config];
   const plain = { ...config, ssl: false };
   const encrypted = { ...config, ssl: { ...(config.ssl as object), rejectUnauthorized: false } };

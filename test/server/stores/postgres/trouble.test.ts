@@ -1,6 +1,7 @@
 import { userInfo } from 'node:os';
 import pg from 'pg';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
+import { connect } from '../../../../src/client/index.ts';
 import { adminCommand } from '../../../../src/server/cli/admin.ts';
 import { backupCommand } from '../../../../src/server/cli/backup.ts';
 import { readServeOptions } from '../../../../src/server/cli/serve.ts';
@@ -32,8 +33,10 @@ describe.skipIf(!hasPostgres)('operational failures', () => {
       [{ store: `${as('s3cret')}?sslmode=prefer` }, /password authentication failed/],
       [{ store: `${as('s3cret')}?sslmode=allow` }, /password authentication failed/],
       [{ store: as('') }, /requires a password.*PGPASSWORD/],
-      [{ store: 'postgres://me:s3cret@one:1,two:2/shop' }, /names several hosts; use a single host/],
-      [{ store: 'postgres://me:s3cret@one,two/shop' }, /names several hosts; use a single host/],
+      [{ store: 'postgres://me:s3cret@one,two/shop?port=1,2,3' }, /ports is 3, and that of hosts is 2/],
+      [{ store: 'postgres://me:s3cret@one:1,two:x/shop' }, /store: it is not a URL/],
+      [{ store: as('s3cret').replace('@', '@127.0.0.1:1,') }, /password authentication failed/],
+      [{ store: `${store}?target_session_attrs=standby` }, /target_session_attrs.*read-write/],
       [{ store: server.urlOf('app', 'a%2Fb%26c') }, /"a\/b&c" does not exist/],
       [{ store: `${store}?dbname=other` }, /"other" does not exist/],
       [{ store: 'mysql://me:s3cret@host/shop' }, /store is not for PostgreSQL; it takes a URL/],
@@ -91,7 +94,7 @@ describe.skipIf(!hasPostgres)('operational failures', () => {
   it("a URL without a user connects as the operating system's user", () => {
     onTestFinished(() => void vi.unstubAllEnvs());
     vi.stubEnv('PGUSER', undefined);
-    expect(parseUrl('postgres://localhost/shop', 'store')[0].user).toBe(userInfo().username);
+    expect(parseUrl('postgres://localhost/shop', 'store')[0]![0].user).toBe(userInfo().username);
   });
 
   it('an unusable HTTP port stops a worker before it takes partitions', async () => {
@@ -188,6 +191,26 @@ describe.skipIf(!hasPostgres)('operational failures', () => {
     proxy.target = server.port;
     await expect.poll(async () => (await fetch(`${node.url}/ready`)).status, PATIENT).toBe(200);
     expect((await Promise.all(range(6).map(list))).join()).not.toContain('within 30000 ms');
+  });
+
+  it('during an outage, a client gets a definite refusal that names the database', async () => {
+    const { server, storeSchema } = await newSchema();
+    const proxy = await DatabaseProxy.start(server.port);
+    const node = await worker({ store: proxy.url, storeSchema, leaseMs: 1000 });
+    const client = connect(node.url, { deadlineMs: 2000, timeoutMs: 30_000 });
+    onTestFinished(() => client.close());
+    proxy.end();
+    await expect.poll(async () => (await fetch(`${node.url}/ready`)).status, PATIENT).toBe(503);
+    // Without a deadline, a request waits for the database.
+    const post = (headers: Record<string, string>) =>
+      fetch(`${node.url}/actors/register/a`, { method: 'POST', headers, body: JSON.stringify(write(1)) });
+    const patient = post({}).then(() => 'patient', String);
+    const hasty = post({ 'actorum-timeout-ms': '60000' }).then((response) => response.json());
+    expect(await Promise.race([patient, hasty])).toMatchObject({ code: 11, applied: false });
+    await expect(client.actor('register', 'a').send(write(1))).rejects.toMatchObject({
+      applied: false,
+      message: expect.stringContaining('the database'),
+    });
   });
 
   it('an exhausted pool does not keep a worker from stopping', async () => {

@@ -1,0 +1,67 @@
+import { expect, it, onTestFinished, vi } from 'vitest';
+import { connect } from '../../../../src/client/index.ts';
+import { DatabaseAway } from '../../../../src/server/stores/postgres/database.ts';
+import { parseUrl } from '../../../../src/server/stores/postgres/url.ts';
+import { hasPostgres, PostgresServer } from '../../../support/postgres.ts';
+import { connected, PATIENT, worker, write } from './workers.ts';
+
+const urlOf = (...servers: readonly { port: number }[]) =>
+  `postgres://app@${servers.map(({ port }) => `127.0.0.1:${port}`)}/postgres`;
+
+it.each([
+  ['postgres://me:a,b@one:1,two,[::1]:3/shop', {}, 'one:1 two:5432 ::1:3'],
+  ['postgres://one,two/shop?port=7&target_session_attrs=read-write', {}, 'one:7 two:7'],
+  ['postgres:///shop?host=/run/postgresql,two&port=1,2', {}, '/run/postgresql:1 two:2'],
+  ['postgres:///shop', { PGHOST: 'one,two', PGPORT: '1,2' }, 'one:1 two:2'],
+  ['postgres://one:1,two:2/shop', { PGHOST: 'other', PGPORT: '9' }, 'one:1 two:2'],
+])('reads the hosts of %s with %o as libpq does', (url, variables, addresses) => {
+  onTestFinished(() => void vi.unstubAllEnvs());
+  for (const [name, value] of Object.entries({ PGHOST: '', PGPORT: '', ...variables }))
+    vi.stubEnv(name, value);
+  const configs = parseUrl(url, 'store').map(([config]) => config);
+  expect(configs.map(({ host, port }) => `${host}:${port}`).join(' ')).toBe(addresses);
+  expect(new Set(configs.map(({ database }) => database))).toEqual(new Set(['shop']));
+});
+
+it.runIf(hasPostgres)(
+  'a worker follows a failover, and the former primary acknowledges nothing',
+  async () => {
+    const primary = await PostgresServer.start();
+    const standby = await primary.copy();
+    onTestFinished(() => {
+      for (const server of [primary, standby]) server.end();
+    });
+    await primary.sql("alter system set synchronous_standby_names = '*'");
+    await primary.sql('select pg_reload_conf()');
+    const synchronous = () => primary.sql("select from pg_stat_replication where sync_state = 'sync'");
+    await expect.poll(synchronous, PATIENT).toHaveLength(1);
+    const withoutPrimary = connected(urlOf({ port: 1 }, standby), 'actorum').prepare();
+    await expect(withoutPrimary).rejects.toThrow(DatabaseAway);
+    await expect(withoutPrimary).rejects.toThrow(/no host is the primary.*ECONNREFUSED.*it is read-only/);
+
+    // The former primary keeps running, and precedes the new one in the list.
+    const node = await worker({ store: urlOf({ port: 1 }, primary, standby), leaseMs: 1000 });
+    const client = connect(node.url, { deadlineMs: 100_000 });
+    onTestFinished(() => client.close());
+    const listSteps = (server: PostgresServer) =>
+      server.sql(
+        "select event ->> 'value' as value from actorum.history where event ? 'value' order by index",
+      );
+    await client.actor('register', 'a').send(write('before'));
+    await standby.promote();
+    await client.actor('register', 'a').send(write('after'));
+    expect(await listSteps(standby)).toEqual([{ value: 'before' }, { value: 'after' }]);
+
+    // Now the former primary would commit alone. Neither a new connection nor a lack of alternatives leads back to it.
+    await primary.sql('alter system reset synchronous_standby_names');
+    await primary.sql('select pg_reload_conf()');
+    const database = connected(urlOf(primary, standby), 'actorum');
+    const readPort = () => database.read('select inet_server_port() as port');
+    expect(await readPort()).toEqual([{ port: standby.port }]);
+    await standby.crash();
+    const lost = client.actor('register', 'a').send(write('lost'), { deadlineMs: 2500 });
+    await expect(lost).rejects.toMatchObject({ isTransient: true });
+    await expect(readPort()).rejects.toThrow();
+    expect(await listSteps(primary)).not.toContainEqual({ value: 'lost' });
+  },
+);
