@@ -1,6 +1,7 @@
 import { ERROR } from '../../../machines/error-codes.ts';
-import { escapeKey, type Json, lengthOf, OMITTED } from '../../../machines/json.ts';
+import { canonical, escapeKey, type Json, lengthOf, OMITTED } from '../../../machines/json.ts';
 import { MAX_RESULTS } from '../../client/wire/idempotency.ts';
+import { hash } from '../../util/hash.ts';
 import type { OutboxMessage } from './actor-changes.ts';
 import type { BackupRecord } from './backup.ts';
 import { type IdempotencyKey, isPlainKey, type Outcome } from './operations.ts';
@@ -152,6 +153,14 @@ export function decodeClientRecord({ requests, floor, results }: ClientRecord): 
       .filter(([, result]) => !isOverflowed(result))
       .map(([number, result]) => ({ number, ...decodeResult(result) })),
   };
+}
+
+/**
+ * Hashes the value of a key, an event or an input, to detect an idempotency key that is reused for other data. It
+ * ignores the order of fields, which a retry may have lost, for example in a `jsonb` column.
+ */
+export function hashPayload(payload: Json): number {
+  return hash(0, canonical(payload));
 }
 
 /** The error for a request that reuses the idempotency key of a different request. */

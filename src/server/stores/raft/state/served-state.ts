@@ -1,7 +1,7 @@
 import type { Subject } from 'rxjs';
 import { invariant } from '../../../../../machines/assert.ts';
 import { ERROR } from '../../../../../machines/error-codes.ts';
-import { lengthOf } from '../../../../../machines/json.ts';
+import { type Json, lengthOf } from '../../../../../machines/json.ts';
 import type { QueuedRead } from '../../../../../machines/raft/events.ts';
 import type { OperationKind, Result } from '../../../../../machines/requests/events.ts';
 import {
@@ -21,11 +21,14 @@ import type { ActorStep } from '../../../../runtime/chart-actor.ts';
 import type { Sliced } from '../../../../util/sliced.ts';
 import { outcomeOfChange } from '../../../wire/actor-changes.ts';
 import { type CommitOperation, decodeChange } from '../../../wire/actor-encoding.ts';
-import { hasActorData } from '../../../wire/idempotency.ts';
+import { hasActorData, hashPayload } from '../../../wire/idempotency.ts';
 import {
   type ClientOperation,
   type ClientOutcome,
+  type IdempotencyKey,
   isForOwner,
+  isPlainKey,
+  type KeyOperation,
   type LoggedOperation,
   type Outcome,
   type ReadActorOperation,
@@ -256,16 +259,12 @@ export class ServedState implements CheckableStateMachine {
     }
     const work = this.keys.apply(op, index, term);
     if (!('idempotencyKey' in op) || op.idempotencyKey === undefined) return { index, outcome: yield* work };
-    // Each attempt of a grant proposes another random id.
-    const hashedOp = op.type === 'lease' && op.action === 'grant' ? { ...op, id: null } : op;
-    // Do not change how the request is serialized here: idempotency records on disk store a hash of this string.
-    const request = JSON.stringify({
-      ...hashedOp,
-      nowMs: undefined,
-      deletionLimit: undefined,
-      idempotencyKey: null,
-    });
-    return yield* this.idempotency.apply(op.idempotencyKey, request, index, work);
+    return yield* this.idempotency.apply(
+      op.idempotencyKey,
+      describeRequest(op, op.idempotencyKey),
+      index,
+      work,
+    );
   }
 
   *#applyRestore(op: RestoreOperation, logIndex: number): Sliced<CommandResult> {
@@ -323,4 +322,18 @@ export class ServedState implements CheckableStateMachine {
 function canDelete(op: ServedCommand): boolean {
   if (op.type === 'txn') return listSteps(op).some(({ type }) => type === 'delete');
   return op.type === 'delete' || op.type === 'purge' || (op.type === 'lease' && op.action !== 'grant');
+}
+
+/**
+ * Returns the text that is equal for a request and its retries. Do not change it: idempotency records store its hash.
+ * Under a key that the caller has chosen, a retry may have another `If-Match` and another order of fields, as for actors.
+ */
+function describeRequest(op: KeyOperation, key: IdempotencyKey): string {
+  // Each attempt of a grant proposes another random id.
+  const stable = op.type === 'lease' && op.action === 'grant' ? { ...op, id: null } : op;
+  const request = { ...stable, nowMs: undefined, deletionLimit: undefined, idempotencyKey: null };
+  if (!isPlainKey(key)) return JSON.stringify(request);
+  return JSON.stringify({ ...request, ifIndex: undefined }, (name, part: Json) =>
+    name === 'value' && typeof part === 'object' && part !== null ? { hash: hashPayload(part) } : part,
+  );
 }
