@@ -12,8 +12,8 @@ import { markdown, parseOptions, progress, runScript } from './script.ts';
 const HELP = `Usage: npm run bench -- overload [options]
 
 Starts the build in dist/, and measures its capacity with a closed loop. Then the stock client offers a
-multiple of that in an open loop. The first third of that time is not counted. Afterwards the load falls to half of the
-capacity, and "recovery" is the time until the last call that still fails.
+multiple of that in an open loop, with a deadline of 5 s. The first third of that time is not counted. Afterwards the
+load falls to half of the capacity, and "recovery" is the time until the last call that still fails.
 
   --only NAME,…         default: all of these
                           raft        100 actors on one Raft node. A step sleeps for 20 ms
@@ -46,6 +46,7 @@ const IDS = ['n1', 'n2', 'n3'];
 const BANDWIDTH = 100;
 const CALLERS = 16;
 const CAPACITY_MS = 5000;
+const DEADLINE_MS = 5000;
 const RECOVERY_MS = 10_000;
 const TICK_MS = 10;
 const JOB = { callers: 25, event: { type: 'ADD', ms: 100 }, webhooksPerSecond: 5 } as const;
@@ -184,7 +185,8 @@ async function startNodes(subject: string): Promise<{ readonly nodes: ServedClus
 
 async function measureSubject(subject: string, { loads, seconds }: Options) {
   const { nodes, end } = await startNodes(subject);
-  const client = connect(nodes.urls);
+  // Under lasting overload, a client needs an explicit deadline, which includes the wait in its window.
+  const client = connect(nodes.urls, subject === 'webhooks' ? {} : { deadlineMs: DEADLINE_MS });
   try {
     const call = SUBJECTS[subject]!;
     progress(`${subject}: capacity`);

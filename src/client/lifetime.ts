@@ -4,16 +4,23 @@ import { DEFAULT_DEADLINE_MS } from './options.ts';
 import { after, nowMs } from './platform.ts';
 import type { ConnectionPool } from './pool.ts';
 import { type FailureDetails, RequestFailed } from './request-failed.ts';
-import { type Admission, type Placement, type Ticket, UNSENT } from './window.ts';
+import type { Placement, Ticket } from './window.ts';
 
 type Limits = { readonly signal?: AbortSignal | undefined; readonly deadlineMs?: number | undefined };
 
-/** A default deadline can be restarted for this long. */
+/** The conflicts of an `update` can restart its default deadline for this long. */
 const RENEWALS_MS = 60_000;
+/** With less time left, a call could only be refused, or end as unknown. */
+const LEAST_LEFT_MS = 500;
+/** An abandoned attempt keeps its place for this long, because the node may still work on it. */
+const ABANDONED_MS = 2000;
+const LATE = 'earlier calls have not completed in time';
 
 /** The time of one operation, and its place in the window. It ends at the deadline, with the signal, or with the client. */
 export class Lifetime {
   isOver: boolean;
+  /** Whether it has ended while an attempt was open. */
+  isAbandoned = false;
   readonly deadlineMs: number;
   /** Null for an operation that takes no place. */
   readonly ticket: Ticket | null;
@@ -21,6 +28,7 @@ export class Lifetime {
   readonly #pool: ConnectionPool;
   readonly #signal: AbortSignal | undefined;
   readonly #subscription: { unsubscribe(): void } | undefined;
+  /** Infinite while a default deadline waits for its call to be sent. */
   #endMs: number;
   #renewsUntilMs: number | undefined;
   #giveUp: (() => void) | null = null;
@@ -31,9 +39,9 @@ export class Lifetime {
     const { signal, deadlineMs = pool.options.deadlineMs } = limits;
     this.isOver = pool.closed.aborted;
     this.deadlineMs = deadlineMs ?? DEFAULT_DEADLINE_MS;
-    this.ticket = placement && pool.window.enter(placement, deadlineMs);
+    this.ticket = placement && pool.window.enter(placement);
     this.#isExplicit = deadlineMs !== undefined;
-    this.#endMs = nowMs() + this.deadlineMs;
+    this.#endMs = this.#isExplicit ? nowMs() + this.deadlineMs : Number.POSITIVE_INFINITY;
     this.#pool = pool;
     this.#signal = signal;
     pool.onClose.add(this.#end);
@@ -47,6 +55,11 @@ export class Lifetime {
 
   get leftMs(): number {
     return Math.max(0, Math.ceil(this.#endMs - nowMs()));
+  }
+
+  /** The part of the remaining time in which an attempt can still start. */
+  get usableMs(): number {
+    return this.leftMs - Math.min(LEAST_LEFT_MS, Math.floor(this.deadlineMs / 4));
   }
 
   /**
@@ -68,11 +81,7 @@ export class Lifetime {
       };
       const setTimer = (waitMs: number) => {
         const { leftMs } = this;
-        return leftMs <= waitMs ? after(leftMs, checkDeadline) : after(waitMs, checkSilence);
-      };
-      const checkDeadline = () => {
-        if (this.ticket !== null && this.renew(this.ticket.movedAtMs)) checkSilence();
-        else this.#end();
+        return leftMs <= waitMs ? after(leftMs, this.#end) : after(waitMs, checkSilence);
       };
       const checkSilence = () => {
         const restMs = Math.floor((exchange?.heardAtMs() ?? startedAtMs) + ms - nowMs());
@@ -86,42 +95,51 @@ export class Lifetime {
   }
 
   /**
-   * Waits for a place in the window, and ends the operation if it gets none.
+   * Waits for a place in the window, unless the operation has one, and then starts a default deadline. Ends the
+   * operation if it gets no place.
    * @param length the characters that the request is expected to transfer
    */
   async awaitPlace(length: number): Promise<void> {
-    const { ticket, leftMs } = this;
-    if (ticket === null || this.isOver) return;
-    let stopTimer: (() => void) | undefined;
-    const admission = await new Promise<Admission>((resolve) => {
-      this.#giveUp = () => resolve({ refusal: UNSENT.late });
-      ticket.acquire(resolve, length);
-      if (this.#isExplicit && ticket.isWaiting) stopTimer = after(leftMs, this.#end);
-    });
-    stopTimer?.();
-    this.#giveUp = null;
-    if ('refusal' in admission) {
-      this.#refusal = admission.refusal;
-      this.#end();
-    } else if (!this.#isExplicit) this.#endMs = nowMs() + leftMs - admission.countedMs;
+    const { ticket } = this;
+    const hasDeadline = Number.isFinite(this.#endMs);
+    if (ticket !== null && !ticket.hasPlace && !this.isOver) {
+      let stopTimer: (() => void) | undefined;
+      this.#refusal = await new Promise<string | null>((resolve) => {
+        const refuse = () => ticket.refuse(LATE);
+        this.#giveUp = refuse;
+        ticket.acquire(resolve, length, hasDeadline);
+        if (hasDeadline && ticket.isWaiting) stopTimer = after(Math.max(0, this.usableMs), refuse);
+      });
+      stopTimer?.();
+      this.#giveUp = null;
+      // A blocked program runs the timer too late.
+      if (stopTimer !== undefined && this.leftMs === 0)
+        this.#refusal ??= `the call was not sent, because ${LATE}`;
+      if (this.#refusal !== null) this.#end();
+    }
+    this.start();
   }
 
-  /**
-   * Restarts a default deadline, because the cluster has served other calls in place of this one.
-   * @returns whether the deadline has moved
-   */
-  renew(fromMs = nowMs()): boolean {
-    const endMs = fromMs + this.deadlineMs;
+  /** Starts a default deadline, unless it is running. */
+  start(): void {
+    if (!Number.isFinite(this.#endMs)) this.#endMs = nowMs() + this.deadlineMs;
+  }
+
+  /** Stops a default deadline until it is started again, because the node has told the call to wait for its turn. */
+  postpone(): void {
+    if (!this.#isExplicit) this.#endMs = Number.POSITIVE_INFINITY;
+  }
+
+  /** Restarts a default deadline after a conflict with another client. */
+  renew(): void {
     this.#renewsUntilMs ??= nowMs() + RENEWALS_MS;
-    if (this.#isExplicit || nowMs() >= this.#renewsUntilMs || endMs <= this.#endMs) return false;
-    this.#endMs = endMs;
-    return true;
+    if (!this.#isExplicit && nowMs() < this.#renewsUntilMs) this.#endMs = nowMs() + this.deadlineMs;
   }
 
   /** @param reason why the last attempt has failed */
   createError(details: FailureDetails, reason: string): RequestFailed {
     const signal = this.#signal;
-    // A call that was queued again has already been sent, so the failure of that attempt is the better reason.
+    // For a call that has been sent, the failure of that attempt is the better reason.
     const refusal = details.node === undefined ? this.#refusal : null;
     const expired = refusal ?? `no success within ${this.deadlineMs} ms: ${reason}`;
     const ended = this.#pool.closed.aborted
@@ -134,7 +152,11 @@ export class Lifetime {
   }
 
   close(): void {
-    this.ticket?.end();
+    const { ticket } = this;
+    if (ticket?.hasPlace && this.isAbandoned && !this.#pool.closed.aborted) {
+      ticket.leaveSeries();
+      after(ABANDONED_MS, () => ticket.end(), { isWeak: true });
+    } else ticket?.end();
     this.#pool.onClose.delete(this.#end);
     this.#subscription?.unsubscribe();
   }

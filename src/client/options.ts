@@ -24,21 +24,26 @@ export type ConnectOptions = {
   /**
    * The time limit for an operation, in milliseconds, including retries and the wait behind other calls. The maximum is
    * 30 minutes, because the cluster deduplicates retried writes for an hour. Without it, an operation waits for as long
-   * as the calls before it complete, and then has 5000 ms.
+   * as other calls complete, and has 5000 ms from when it is sent.
    */
   readonly deadlineMs?: number | undefined;
+  /**
+   * How many calls of one kind may be open at a time. Further ones wait in order. Lower it for very slow steps or links.
+   * Reads, writes of keys and each actor type are separate kinds. Default: 128.
+   */
+  readonly maxOpenCalls?: number | undefined;
   /** How long a node may show no sign of working on a request before another one is tried, in milliseconds; 1000 by default. */
   readonly timeoutMs?: number | undefined;
   /** Replaces the global `fetch`, for example to use a proxy or a certificate. */
   readonly fetch?: typeof fetch | undefined;
 };
 
+type StaysOptional = 'token' | 'credentials' | 'deadlineMs' | 'maxOpenCalls';
+
 /** Options with their defaults. */
 export type ClientSettings = {
-  readonly [name in keyof Omit<ConnectOptions, 'token' | 'credentials' | 'deadlineMs'>]-?: NonNullable<
-    ConnectOptions[name]
-  >;
-} & Pick<ConnectOptions, 'token' | 'credentials' | 'deadlineMs'>;
+  readonly [name in keyof Omit<ConnectOptions, StaysOptional>]-?: NonNullable<ConnectOptions[name]>;
+} & Pick<ConnectOptions, StaysOptional>;
 
 export const DEFAULT_DEADLINE_MS = 5000;
 
@@ -55,7 +60,7 @@ export function toHeaders(given: ConnectOptions['headers'] = {}): Record<string,
 
 export function settingsOf(options: ConnectOptions): ClientSettings {
   const { token, credentials, batch = true, consistency = 'linearizable' } = options;
-  const { deadlineMs, timeoutMs = 1000 } = options;
+  const { deadlineMs, maxOpenCalls, timeoutMs = 1000 } = options;
   return {
     token: typeof token === 'function' ? token.bind(options) : token,
     credentials,
@@ -63,6 +68,7 @@ export function settingsOf(options: ConnectOptions): ClientSettings {
     batch,
     consistency,
     deadlineMs,
+    maxOpenCalls,
     timeoutMs,
     // Browsers accept `fetch` only as a function of the window.
     fetch: options.fetch ?? ((...request) => fetch(...request)),

@@ -2,13 +2,13 @@ import { escapeKey } from '../../machines/json.ts';
 import type { Exchanged } from './batches.ts';
 import type { ClientConnection } from './connection.ts';
 import { Lifetime } from './lifetime.ts';
-import { DEFAULT_DEADLINE_MS, LONGEST_DEADLINE_MS } from './options.ts';
+import { LONGEST_DEADLINE_MS } from './options.ts';
 import { nowMs, randomBits, wallClockMs } from './platform.ts';
 import type { ConnectionPool } from './pool.ts';
 import { type ClusterRequest, EXPIRED_WRITE } from './request.ts';
 import { classify, type FailedAttempt, MODE, networkFailure, type ServedReply } from './responses.ts';
 import { SessionCall } from './session-call.ts';
-import { LEAST_LEFT_MS, type Placement } from './window.ts';
+import type { Placement, Ticket } from './window.ts';
 
 export type CallOptions = {
   /** Cancels the operation, which then fails with the signal's reason as its `cause`. */
@@ -28,8 +28,8 @@ export type ChangeOptions = CallOptions & {
 
 /** The timeout of an attempt doubles up to this. Nodes wait no longer for a request to arrive. */
 const LONGEST_TIMEOUT_MS = 30_000;
-/** After an overload, a call waits as long as the node has asked, and up to so many times as long after further ones. */
-const MAX_BACKOFF_FACTOR = 4;
+/** After an overload, a call waits as long as the node has asked, and so many times as long after further ones. */
+const BACKOFF_FACTOR = 2;
 /** What a page of a list counts for in the window. It may have 4 MiB, and no batch limits the total of such responses. */
 const PAGE_LENGTH = 125_000;
 
@@ -69,12 +69,12 @@ export async function perform(
   const { deadlineMs, ticket } = lifetime;
   let { timeoutMs } = options;
   let [attempts, overloads, mayBeApplied] = [0, 0, false];
+  const length = estimateLength(given);
   let last: { readonly node: string; readonly failure: FailedAttempt } | undefined;
   /** The latest failure at a node that is running. It says more than that another node is down. */
   let reached: typeof last;
   try {
-    await lifetime.awaitPlace(estimateLength(given));
-    let placedAtMs = nowMs();
+    await lifetime.awaitPlace(length);
     const needsNumber = given.method !== 'GET' && idempotencyKey === undefined && pool.mode === null;
     // A write gets its number after its turn. The cluster keeps all later results for as long as that number is open.
     named = needsNumber ? pool.named(given) : undefined;
@@ -90,11 +90,16 @@ export async function perform(
         break;
       }
       const startedAtMs = nowMs();
-      const node = session.chooseNode(startedAtMs);
-      if (node.readyAtMs > startedAtMs) {
-        await lifetime.wait(Math.ceil(node.readyAtMs - startedAtMs));
+      const pauseMs = Math.ceil(session.chooseNode(startedAtMs).readyAtMs - startedAtMs);
+      if (pauseMs > 0) {
+        await lifetime.wait(pauseMs);
         continue;
       }
+      // The deadline could interrupt this retry, and so turn a definite refusal into an unknown outcome.
+      if (last !== undefined && !mayBeApplied && request.method !== 'GET' && lifetime.usableMs < 0) break;
+      if (ticket?.hasPlace === false) await lifetime.awaitPlace(length);
+      if (lifetime.isOver) break;
+      const node = session.chooseNode(nowMs());
       attempts += 1;
       const mayShare = options.batch && !request.isAlone && !repeatsAlone(last?.failure, batches.isCrowded);
       const isUnrepeatable = request.method !== 'GET' && named === undefined && idempotencyKey === undefined;
@@ -117,16 +122,16 @@ export async function perform(
       }
       if (response === undefined && lifetime.isOver) {
         mayBeApplied ||= request.method !== 'GET';
+        lifetime.isAbandoned = true;
         if (isUnrepeatable && !call.signal?.aborted) nodes.failed(node, startedAtMs);
         // The reason of an earlier failure says more than that the last attempt was aborted.
         last ??= { node: node.url, failure: silence(request, 'no response') };
         break;
       }
       const result = session.review(request, node, toResult(request, response, silenceMs, node.problem));
-      if ('index' in result || !result.isTransient || result.isOverloaded || result.isBehind)
-        nodes.noteResponse(node);
+      if ('index' in result || !blamesNode(result)) nodes.noteResponse(node);
       else nodes.failed(node, startedAtMs, result.pauseMs);
-      if ('index' in result || !result.isTransient) ticket?.release(true);
+      if (ticket !== null) updatePlace(ticket, result);
       if ('index' in result) return result;
       // The cluster decides these when it applies the request. So they hold for all earlier attempts, too. A refusal
       // leaves the caller's own key unused, so an earlier attempt with that key may still be applied.
@@ -141,19 +146,14 @@ export async function perform(
       else if (reached?.node === node.url) reached = undefined;
       // The request may be large, or the connection slow.
       if (response === undefined && timeoutMs < LONGEST_TIMEOUT_MS) timeoutMs *= 2;
-      // Too many open calls also cause silence, closed connections, and batches whose responses do not fit.
-      if (last.failure.isTransient && !result.isBehind && ticket?.requeue()) {
-        lifetime.renew();
-        await lifetime.awaitPlace(estimateLength(given));
-        placedAtMs = nowMs();
-        continue;
-      }
-      // This call may wait for long, for a reason that does not hold for the others.
-      if (result.isBehind || nowMs() - placedAtMs > DEFAULT_DEADLINE_MS) ticket?.release(false);
       if (result.isOverloaded && !(await backOff(lifetime, result, overloads++))) break;
-      const pauseMs = result.isBehind ? session.passOver(node, nowMs(), lifetime.leftMs) : 0;
-      if (pauseMs === null) break;
-      if (pauseMs > 0) await lifetime.wait(pauseMs);
+      if (result.isTooLarge && !isFinal) {
+        lifetime.postpone();
+        await lifetime.awaitPlace(length);
+      }
+      const lagMs = result.isBehind ? session.passOver(node, nowMs(), lifetime.leftMs) : 0;
+      if (lagMs === null) break;
+      if (lagMs > 0) await lifetime.wait(lagMs);
     }
   } finally {
     if (scheduling.lifetime === undefined) lifetime.close();
@@ -188,6 +188,18 @@ function toResult(
   return 'error' in response ? networkFailure(request, response.error) : classify(request, response);
 }
 
+/** Frees a call's place after an attempt. Only an overload keeps it, because the next call would be refused, too. */
+function updatePlace(ticket: Ticket, result: ServedReply | FailedAttempt): void {
+  if ('index' in result || !result.isTransient) return ticket.release(null);
+  if (result.isTooLarge) ticket.narrowLane();
+  if (!result.isOverloaded || result.isBlocked) ticket.release(result.reason);
+}
+
+/** Whether the failure of one call says that its node cannot serve others either. */
+function blamesNode({ isTransient, isOverloaded, isBehind, isTooLarge }: FailedAttempt): boolean {
+  return isTransient && !isOverloaded && !isBehind && !isTooLarge;
+}
+
 /** A repetition goes alone if another call of its batch may have caused the failure. */
 function repeatsAlone(failure: FailedAttempt | undefined, isCrowded: boolean): boolean {
   return (
@@ -195,16 +207,23 @@ function repeatsAlone(failure: FailedAttempt | undefined, isCrowded: boolean): b
   );
 }
 
-/** Waits after an overload. Returns false at once if too little time would be left for another attempt. */
+/**
+ * Waits after an overload. While other calls complete, that is a wait in the queue, and a default deadline starts again.
+ * @returns false at once if too little time would be left for another attempt
+ */
 async function backOff(
   lifetime: Lifetime,
   { pauseMs = 0 }: FailedAttempt,
   earlierOverloads: number,
 ): Promise<boolean> {
+  const { ticket } = lifetime;
   const jitter = 1 + (randomBits() % 1000) / 2000;
-  const waitMs = Math.ceil(pauseMs * Math.min(MAX_BACKOFF_FACTOR, 2 ** earlierOverloads) * jitter);
-  if (lifetime.leftMs - waitMs < LEAST_LEFT_MS) return false;
+  const waitMs = Math.ceil(pauseMs * (earlierOverloads === 0 ? 1 : BACKOFF_FACTOR) * jitter);
+  const isQueued = ticket?.hasPlace && ticket.isLaneMoving;
+  if (isQueued) lifetime.postpone();
+  if (lifetime.usableMs < waitMs) return false;
   await lifetime.wait(waitMs);
+  if (isQueued) lifetime.start();
   return true;
 }
 

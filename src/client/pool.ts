@@ -16,7 +16,7 @@ export class ConnectionPool {
   readonly options: ClientSettings;
   readonly nodes: Nodes;
   readonly batches: Batches;
-  readonly window = new CallWindow();
+  readonly window: CallWindow;
   /** Called when the client is closed. A set costs less for each call than a listener of `closed`. */
   readonly onClose = new Set<() => void>();
   /** The mode of the conflict store, once a response has named it. Null for other stores. */
@@ -31,6 +31,7 @@ export class ConnectionPool {
     this.urls = urls;
     this.nodes = new Nodes(urls);
     this.options = options;
+    this.window = new CallWindow(options.maxOpenCalls);
     this.batches = new Batches(
       (node, request, signal) => this.send(node, request, signal),
       options.timeoutMs,

@@ -1,7 +1,6 @@
 import type { Lifetime } from './lifetime.ts';
 import { DEFAULT_DEADLINE_MS } from './options.ts';
 import { after, randomBits } from './platform.ts';
-import { LEAST_LEFT_MS } from './window.ts';
 
 /** The waits of `update` and `merge` between their requests. They count for the deadline, and take no place in the window. */
 
@@ -44,7 +43,7 @@ export async function yieldToRivals(
   const rounds = Math.min(MAX_PAUSE.rounds, 2 ** operation.attempts);
   const mostMs = Math.min(MAX_PAUSE.share * Math.min(lifetime.leftMs, DEFAULT_DEADLINE_MS), rounds * roundMs);
   await lifetime.wait(Math.ceil((mostMs * randomBits()) / 2 ** 32));
-  if (lifetime.isOver || lifetime.leftMs < Math.min(LEAST_LEFT_MS, lifetime.deadlineMs / 4))
+  if (lifetime.isOver || lifetime.usableMs < 0)
     throw giveUp(lifetime, operation, 412, 'other writes keep changing the key');
 }
 

@@ -56,6 +56,10 @@ export type FailedAttempt = {
   readonly pauseMs?: number;
   /** The queue for this kind of request is too long. Other nodes share it, and other requests may pass. */
   readonly isOverloaded?: boolean;
+  /** That overload is no queue that moves: only this actor cannot go on, and possibly for long. */
+  readonly isBlocked?: boolean;
+  /** The response did not fit into its batch. */
+  readonly isTooLarge?: boolean;
   /** The node works, but has not seen the session's token. */
   readonly isBehind?: boolean;
   /** The cluster has refused the session's token for good, and the session continues with this one. */
@@ -102,9 +106,8 @@ export function classify(request: ClusterRequest, response: RawResponse): Served
  * response comes from a proxy, which may have passed the request on, and may have a route again soon.
  */
 export function refusal(request: ClusterRequest, { status, header, body }: RawResponse): FailedAttempt {
-  const { text, applied, value, accepts, issues, filling, overloaded, behind, newToken } = (body ?? {}) as {
-    readonly [name: string]: Json;
-  };
+  const fields = (body ?? {}) as { readonly [name: string]: Json };
+  const { text, applied, value, accepts, issues, filling, overloaded, behind, newToken } = fields;
   const isFromNode = applied === false || applied === 'unknown';
   const isCertain = request.method === 'GET' || applied === false;
   const seconds = status === 429 ? Number(header('retry-after')) : 0;
@@ -123,6 +126,8 @@ export function refusal(request: ClusterRequest, { status, header, body }: RawRe
     // No other node has an index that is being filled, and the fill can take minutes.
     isTransient: TRANSIENT_STATUSES.has(status) && filling === undefined,
     ...(overloaded === true ? { isOverloaded: true } : {}),
+    ...(fields.blocked === true ? { isBlocked: true } : {}),
+    ...(fields.tooLarge === true ? { isTooLarge: true } : {}),
     ...(behind === true ? { isBehind: true } : {}),
     ...(typeof newToken === 'string' ? { newToken: parseToken(newToken) ?? 0 } : {}),
     ...(Array.isArray(accepts) ? { refusal: { value, accepts: accepts as string[] } } : {}),

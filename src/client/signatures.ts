@@ -38,6 +38,7 @@ const FUNCTION = v.function('a function');
 const STRING = rule('a string', isString);
 const WORD = rule('a string that is not empty', (value) => isString(value) && value !== '');
 export const COUNT = rule('a whole number, 0 or more', isCount);
+const POSITIVE_COUNT = rule('a whole number, 1 or more', (value) => isCount(value) && value !== 0);
 const LIMIT = rule(
   'a whole number, 0 or more',
   (value) => isCount(value) || value === Number.POSITIVE_INFINITY,
@@ -117,6 +118,7 @@ const CONNECT = settings({
   batch: BOOLEAN,
   consistency: CONSISTENCY,
   deadlineMs: MILLISECONDS,
+  maxOpenCalls: POSITIVE_COUNT,
   timeoutMs: MILLISECONDS,
   fetch: FUNCTION,
 } satisfies Record<keyof ConnectOptions, unknown>);
@@ -128,7 +130,7 @@ const ENTRY = rule(
     isCount(entry?.index) && ('value' in entry! || ('key' in entry! && entry.index === 0)),
 );
 const COPIES = settings({
-  copies: rule('a whole number, 1 or more', (value) => isCount(value) && value !== 0),
+  copies: POSITIVE_COUNT,
 });
 const WRITE = {
   ...conditions({ ifUnchanged: ENTRY }),

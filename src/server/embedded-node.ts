@@ -282,10 +282,11 @@ async function call(
     const ticket = window?.enter({ lane: `actors/${given.actor}`, target: given.id });
     try {
       const result = await callActor(caller, conditional, null, ticket);
-      ticket?.release(true);
+      ticket?.release(null);
       return result;
     } catch (error) {
-      ticket?.release(error instanceof HttpError && error.status < 429);
+      if (error instanceof HttpError && ticket?.hasPlace)
+        ticket.release(error.status < 429 ? null : error.message);
       throw error;
     } finally {
       ticket?.end();

@@ -33,6 +33,7 @@ export class NodeSlot {
   static of(given: NodeOptions, options: ServeOptions): NodeSlot {
     const key = identify(given, options);
     const slot = slots.get(key)?.reopen() ?? new NodeSlot(key, Promise.resolve());
+    slot.window.maxOpenCalls = options.maxOpenCalls;
     slots.set(key, slot);
     return slot;
   }

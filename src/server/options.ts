@@ -141,6 +141,11 @@ export type NodeOptions = {
   readonly stopTimeoutMs?: number | undefined;
   /** The maximum number of invoked promises that this node runs concurrently. Further ones wait. Default: 1,024. */
   readonly maxPromises?: number | undefined;
+  /**
+   * How many calls of `send`, `create` and the node's other methods may be open for each actor type. Further ones wait
+   * in order. Only for `startNode`. Default: 128.
+   */
+  readonly maxOpenCalls?: number | undefined;
 };
 
 export type ModulePath = string | URL;
@@ -267,6 +272,7 @@ const FIELDS = {
   executorTimeoutMs: v.optional(wholeNumber(3_600_000, 500)),
   stopTimeoutMs: v.optional(wholeNumber(3_600_000, 0), DEFAULTS.stopTimeoutMs),
   maxPromises: v.optional(wholeNumber(1_000_000), DEFAULTS.maxPromises),
+  maxOpenCalls: v.optional(wholeNumber(1_000_000)),
 } satisfies { readonly [field in keyof NodeOptions]-?: unknown };
 
 const SCHEMA = v.object(FIELDS, 'an object');
@@ -322,6 +328,7 @@ export function checkOptions(options: NodeOptions, formatOption: FormatOption = 
     ...checkTimeouts(given, formatOption),
     stopTimeoutMs: given.stopTimeoutMs,
     maxPromises: given.maxPromises,
+    maxOpenCalls: given.maxOpenCalls,
     onError: given.onError,
     http,
     /** The address of the etcd port; null without one. */

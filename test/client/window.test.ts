@@ -1,7 +1,8 @@
+import fc from 'fast-check';
 import { afterEach, beforeEach, expect, it, vi } from 'vitest';
 import { type ConnectOptions, connect, type RequestFailed } from '../../src/client/index.ts';
-import { type Admission, CallWindow, MAX_CALLS } from '../../src/client/window.ts';
-import { soakOnly } from '../support/more.ts';
+import { CallWindow, MAX_CALLS, type Ticket } from '../../src/client/window.ts';
+import { MORE, soakOnly } from '../support/more.ts';
 import { FakeCluster } from './fake-cluster.ts';
 
 beforeEach(() => void vi.useFakeTimers());
@@ -23,9 +24,14 @@ async function tally(calls: readonly Promise<string>[], ms: number) {
   return { ...counts };
 }
 
-/** A node with one queue for events. It refuses those that cannot start in time, and never responds for `stuck`. */
+/**
+ * A node with one queue for events. It refuses those that cannot start in time. It never responds for the id `stuck`,
+ * responds with 503 for `outdated`, and with 429 for `blocked`, whose receiver is full.
+ */
 function createNode(options: ConnectOptions = {}) {
-  const node = { stepMs: 20, limitMs: 4000, freeAtMs: 0, numbers: [] as number[] };
+  const node = { stepMs: 20, freeAtMs: 0, numbers: [] as number[], open: 0, mostOpen: 0 };
+  const refuse = (status: number, fields: object) =>
+    Response.json({ applied: false, ...fields }, { status, headers: { 'retry-after': '1' } });
   const client = connect('http://node', {
     ...options,
     batch: false,
@@ -33,17 +39,17 @@ function createNode(options: ConnectOptions = {}) {
     async fetch(url, init) {
       if (String(url).includes('stuck')) return new Promise(() => {});
       if (!String(url).includes('/actors/a/')) return Response.json({ index: 1, id: '1' });
+      await sleep(1);
+      if (String(url).includes('outdated')) return refuse(503, { text: 'the database does not respond' });
+      if (String(url).includes('blocked')) return refuse(429, { overloaded: true, blocked: true });
       const waitMs = Math.max(0, node.freeAtMs - performance.now()) + node.stepMs;
-      if (waitMs > node.limitMs || String(url).includes('full')) {
-        await sleep(4000);
-        return Response.json(
-          { applied: false, overloaded: true },
-          { status: 429, headers: { 'retry-after': '1' } },
-        );
-      }
+      const leftMs = Number(new Headers(init?.headers).get('actorum-timeout-ms'));
+      if (waitMs > 0.7 * Math.min(5000, leftMs)) return refuse(429, { overloaded: true });
       node.freeAtMs = performance.now() + waitMs;
       node.numbers.push(JSON.parse(String(init?.body)).number);
+      node.mostOpen = Math.max(node.mostOpen, ++node.open);
       await sleep(waitMs);
+      node.open -= 1;
       return Response.json({ index: 1, status: 'active', value: 'idle', context: {}, emitted: [] });
     },
   });
@@ -52,173 +58,157 @@ function createNode(options: ConnectOptions = {}) {
   return { node, client, send };
 }
 
-it.each([20, ...soakOnly(1, 600)])(
-  'serves a long burst of many sessions to %d actors, each in order',
-  async (actors) => {
-    const { node, send } = createNode();
-    expect(
-      await tally(
-        times(600, (number) => send(number % actors, number)),
-        12_100,
-      ),
-    ).toEqual({ served: 600 });
-    expect(node.numbers.filter((number) => number % actors === 0)).toEqual(
-      times(600 / actors, (at) => at * actors),
-    );
-  },
-);
-
-it.each([400, 900])('serves a burst of steps of %d ms to one actor, in order', async (stepMs) => {
-  const { node, send } = createNode();
-  node.stepMs = stepMs;
-  const calls = times(30, (number) => send('slow', number));
-  expect(await tally(calls, 1000)).not.toEqual({});
-  // After slow commits, a node reserves half of a request's time for the next one.
-  node.limitMs = 2500;
-  expect(await tally(calls, 30 * stepMs - 999)).toEqual({ served: 30 });
-  expect(node.numbers).toEqual(times(30, (number) => number));
-});
-
-it('starts a call that was refused alone before the calls that have waited for it', async () => {
-  const { node, send } = createNode();
-  Object.assign(node, { stepMs: 400, limitMs: 1500 });
-  const calls = times(8, (number) => send('slow', number));
-  expect(await tally(calls, 10_000)).toEqual({ served: 8 });
-  expect(node.numbers).toEqual(times(8, (number) => number));
-});
-
-it('requeues a burst of slow steps that follows fast ones', async () => {
-  const { node, send } = createNode();
-  expect(await tally([send('slow', 0)], 21)).toEqual({ served: 1 });
-  Object.assign(node, { stepMs: 900, limitMs: 2500 });
-  const calls = times(30, (number) => send('slow', number + 1));
-  expect(await tally(calls, 60_000)).toEqual({ served: 30 });
-  expect(node.numbers).toEqual(times(31, (number) => number));
-});
-
-it('lets the calls of a target go on when a requeued one ends, and tells an overtaken one', () => {
-  const window = new CallWindow();
-  const started: number[] = [];
-  const tickets = times(18, () => window.enter({ lane: 'writes', target: 'x' }));
-  const acquire = (at: number) => tickets[at]!.acquire(() => started.push(at));
-  times(18, acquire);
-  vi.advanceTimersByTime(1);
-  const serve = (at: number) => {
-    tickets[at]!.release(true);
-    tickets[at]!.end();
-  };
-  for (const at of [...times(11, (at) => at), 12]) serve(at);
-  for (const at of [14, 11, 13]) {
-    expect(tickets[at]!.requeue()).toBe(true);
-    acquire(at);
+/** Starts a call every `gapMs`, whether or not earlier ones have ended. */
+async function offer(count: number, gapMs: number, start: (number: number) => Promise<string>) {
+  const calls = [];
+  for (let number = 0; number < count; number += 1) {
+    calls.push(start(number));
+    await vi.advanceTimersByTimeAsync(gapMs);
   }
-  expect(tickets[15]!.requeue()).toBe(true);
-  expect(started).toHaveLength(16);
-  tickets[15]!.end();
-  expect(started.slice(16)).toEqual([11, 13, 14, 16]);
-  expect([11, 13].map((at) => tickets[at]!.isOvertaken)).toEqual([true, false]);
+  return calls;
+}
+
+it.each([
+  { actors: 300, options: {}, open: 128 },
+  { actors: 1, options: {}, open: 64 },
+  { actors: 300, options: { maxOpenCalls: 150 }, open: 150 },
+  { actors: 1, options: { maxOpenCalls: 1 }, open: 1 },
+])('serves a long burst to $actors actors in order, $open calls at a time', async (given) => {
+  const { node, send } = createNode(given.options);
+  const calls = times(300, (number) => send(number % given.actors, number));
+  expect(await tally(calls, 6500)).toEqual({ served: 300 });
+  expect([node.mostOpen, node.numbers]).toEqual([given.open, times(300, (number) => number)]);
 });
 
 it('serves a long burst through one handle', async () => {
   const actor = createNode().client.actor('a', '1');
-  expect(
-    await tally(
-      times(400, () => outcomeOf(actor.send({ type: 'ADD' }))),
-      8100,
-    ),
-  ).toEqual({ served: 400 });
+  const calls = times(400, () => outcomeOf(actor.send({ type: 'ADD' })));
+  expect(await tally(calls, 8500)).toEqual({ served: 400 });
 });
 
-it('serves an import in which each response is followed by several calls', async () => {
-  const { send } = createNode();
-  const jobs = times(500, async (id) =>
-    [await send(id), ...(await Promise.all(times(3, () => send(id))))].join(),
-  );
-  expect(await tally(jobs, 41_000)).toEqual({ 'served,served,served,served': 500 });
-});
-
-it('serves a bounded number of callers, also when their calls suddenly become slow', async () => {
-  const { node, send } = createNode();
-  node.stepMs = 1;
-  const callers = times(200, async (id) => {
-    const first = await send(id);
-    if (id === 100) node.stepMs = 200;
-    return [first, await send(id), await send(id)].join();
-  });
-  expect(await tally(callers, 100_000)).toEqual({ 'served,served,served': 200 });
-});
-
-it.each([[1, {}], [100, {}], ...soakOnly<[[number, object]]>([100, { deadlineMs: 5000 }])])(
-  'refuses an open loop to %d actors with %o, keeps the goodput, and recovers',
-  async (actors, options) => {
-    const { node, send } = createNode(options);
-    node.stepMs = 50;
-    const offer = async (count: number, gapMs: number) => {
-      const calls = [];
-      for (let number = 0; number < count; number += 1) {
-        calls.push(send(number % actors));
-        await vi.advanceTimersByTimeAsync(gapMs);
-      }
-      return calls;
-    };
-    await offer(500, 20);
-    const steady = await offer(1000, 20);
-    await offer(20, 100);
-    expect(await tally(await offer(50, 100), 1000)).toEqual({ served: 50 });
-    const { served = 0, unsent = 0 } = await tally(steady, 0);
-    expect(served).toBeGreaterThan(380);
-    expect(served + unsent).toBeGreaterThan(990);
+it.each([120, ...soakOnly(900)])(
+  'serves an import with steps of %d ms, which the node often refuses',
+  async (stepMs) => {
+    const { node, send } = createNode();
+    node.stepMs = stepMs;
+    expect(await tally(times(100, send), 110 * stepMs + 3000)).toEqual({ served: 100 });
   },
 );
 
+it('serves an import and the calls that keep arriving behind it', async () => {
+  const { node, send } = createNode();
+  node.stepMs = 25;
+  const calls = [...times(200, send), ...(await offer(400, 16, (number) => send(`later${number}`)))];
+  expect(await tally(calls, 10_000)).toEqual({ served: 600 });
+});
+
+it('with a deadline, refuses an open loop, keeps the goodput, and recovers', async () => {
+  const { node, send } = createNode({ deadlineMs: 5000 });
+  node.stepMs = 50;
+  const start = (number: number) => send(number % 100);
+  await offer(300, 20, start);
+  const steady = await offer(500, 20, start);
+  await offer(50, 100, start);
+  expect(await tally(await offer(20, 100, start), 1000)).toEqual({ served: 20 });
+  const { served = 0, unknown } = await tally(steady, 0);
+  expect([served > 190, unknown]).toEqual([true, undefined]);
+});
+
 it('fails a full queue within the default deadline of an outage, and then serves again', async () => {
   const { send } = createNode();
-  expect(
-    await tally(
-      times(500, (id) => send(`stuck${id}`)),
-      5001,
-    ),
-  ).toEqual({ unknown: 32, unsent: 468 });
-  expect(await tally(times(50, send), 1100)).toEqual({ served: 50 });
+  const calls = times(500, (id) => send(`stuck${id}`));
+  expect(await tally(calls, 4700)).toEqual({});
+  expect(await tally(calls, 301)).toEqual({ unknown: 128, unsent: 372 });
+  expect(await tally(times(50, send), 3100)).toEqual({ served: 50 });
   expect(vi.getTimerCount()).toBe(0);
+});
+
+it('tells the calls that it has not sent why the others have failed', async () => {
+  const { client } = createNode({ maxOpenCalls: 2 });
+  const calls = times(100, (id) => client.actor('a', `outdated${id}`).send({ type: 'ADD' }));
+  expect(Object.keys(await tally(calls.map(outcomeOf), 11_000)).sort()).toEqual(['refused', 'unsent']);
+  await expect(calls.at(-1)).rejects.toThrow(/not sent.*5000 ms.*503 the database does not respond/);
+});
+
+it('starts no retry that its deadline could interrupt', async () => {
+  const refuse = () => Response.json({ applied: false }, { status: 503 });
+  const calls = times(20, (number) => {
+    const client = connect('http://node', { fetch: () => sleep(240).then(refuse) });
+    return outcomeOf(client.put('x', 1, { deadlineMs: 1000 + 20 * number }));
+  });
+  expect(await tally(calls, 1500)).toEqual({ refused: 20 });
+});
+
+it('lets a call with a deadline wait through a stall', async () => {
+  const { send } = createNode({ maxOpenCalls: 1 });
+  const calls = [send('stuck', 0, { deadlineMs: 8000 }), send('a'), send('b', 0, { deadlineMs: 20_000 })];
+  expect(await tally(calls, 11_000)).toEqual({ unknown: 1, unsent: 1, served: 1 });
 });
 
 it('counts the wait for an explicit deadline, a signal and close()', async () => {
   const { client, send } = createNode();
   const controller = new AbortController();
   const burst = times(500, send);
-  expect(await tally([send('x', 0, { deadlineMs: 100 })], 101)).toEqual({ unsent: 1 });
+  expect(await tally([send('x', 0, { deadlineMs: 100 })], 105)).toEqual({ unsent: 1 });
   const aborted = send('y', 0, { signal: controller.signal });
   controller.abort();
   expect(await tally([aborted], 0)).toEqual({ unsent: 1 });
   client.close();
-  expect(await tally(burst, 0)).toEqual({ served: 5, unknown: 37, unsent: 458 });
+  expect(await tally(burst, 0)).toEqual({ served: 5, unknown: 128, unsent: 367 });
 });
 
-it('serves others beside stuck actors, whose own calls end in time', async () => {
+it('does not pass the places of aborted calls through the whole queue', async () => {
   const { send } = createNode();
-  const stuck = times(300, (number) => send(`stuck${number % 3}`));
-  expect(await tally([send('other')], 21)).toEqual({ served: 1 });
-  void times(400, send);
-  expect(await tally(stuck, 5000)).toEqual({ unknown: 12, unsent: 288 });
+  const controllers = times(500, () => new AbortController());
+  const calls = controllers.map(({ signal }, id) => send(`stuck${id}`, 0, { signal }));
+  for (const controller of controllers) {
+    await vi.advanceTimersByTimeAsync(1);
+    controller.abort();
+  }
+  expect(await tally(calls, 0)).toEqual({ unknown: 128, unsent: 372 });
+  expect(await tally([send('other')], 1600)).toEqual({ served: 1 });
 });
 
-it('frees the places of calls that keep retrying', async () => {
+it('serves other actors beside a stuck one', async () => {
   const { client, send } = createNode();
-  await tally(
-    times(32, (id) => send(`full${id}`, 0, { deadlineMs: 600_000 })),
-    10_000,
-  );
-  expect(await tally([send('other')], 21)).toEqual({ served: 1 });
+  void times(300, () => send('stuck'));
+  expect(await tally([send('other')], 22)).toEqual({ served: 1 });
   client.close();
+});
+
+it.each(['outdated', 'blocked'])('serves other calls while many for %s actors retry', async (kind) => {
+  const { send } = createNode({ maxOpenCalls: 8 });
+  const retried: Promise<string>[] = [];
+  const others = await offer(150, 50, (id) => {
+    retried.push(send(`${kind}${id}`));
+    return send(id);
+  });
+  expect(await tally(others, 1500)).toEqual({ served: 150 });
+  expect(await tally(retried, 5000)).toEqual({ refused: 150 });
+});
+
+it('retries a call ahead of a long queue', async () => {
+  let failures = 1;
+  const client = connect('http://node', {
+    batch: false,
+    maxOpenCalls: 2,
+    async fetch() {
+      await sleep(100);
+      return failures-- > 0
+        ? Response.json({ applied: false }, { status: 503 })
+        : Response.json({ index: 1 });
+    },
+  });
+  const calls = times(200, (id) => outcomeOf(client.put(`k${id}`, 1)));
+  expect(await tally(calls, 11_000)).toEqual({ served: 200 });
 });
 
 it('lets reads, actors and leases pass a queue of writes', async () => {
   const { client } = createNode();
-  void times(100, (id) => outcomeOf(client.put(`stuck${id}`, 1)));
+  void times(150, (id) => outcomeOf(client.put(`stuck${id}`, 1)));
   const lease = client.lease().then((granted) => granted.renew());
   const calls = [client.get('x'), client.actor('a', '1').send({ type: 'ADD' }), lease];
-  expect(await tally(calls.map(outcomeOf), 21)).toEqual({ served: 3 });
+  expect(await tally(calls.map(outcomeOf), 22)).toEqual({ served: 3 });
   client.close();
 });
 
@@ -242,13 +232,51 @@ it('retries the write of a lock for its TTL', async () => {
 
 it('bounds the queue', () => {
   const window = new CallWindow();
-  const admissions: Admission[] = [];
+  const refusals: (string | null)[] = [];
   const enter = () => window.enter({ lane: 'writes', target: 'x' });
-  const [first] = times(MAX_CALLS - 1, enter);
-  for (const _ of [1, 2]) enter().acquire((admission) => admissions.push(admission));
-  expect(admissions).toEqual([{ countedMs: 0 }, { refusal: expect.stringContaining('100000 calls') }]);
-  first!.end();
-  expect(window.size).toBe(MAX_CALLS);
+  times(MAX_CALLS - 1, enter);
+  for (const _ of [1, 2]) enter().acquire((refusal) => refusals.push(refusal), 0, true);
+  expect(refusals).toEqual([null, expect.stringContaining('100000 calls')]);
+});
+
+it('keeps its limits, and loses no place, whatever the calls do', () => {
+  const step = fc.record({
+    action: fc.constantFrom('enter', 'enter', 'retry', 'leaveSeries', 'end'),
+    at: fc.nat(),
+    length: fc.constantFrom(0, 1_000_000),
+  });
+  const property = fc.property(fc.array(step, { minLength: 30, maxLength: 80 }), (steps) => {
+    const window = new CallWindow(6);
+    let calls: { readonly ticket: Ticket; readonly target: string; length: number }[] = [];
+    const end = (ticket: Ticket) => {
+      ticket.end();
+      calls = calls.filter((call) => call.ticket !== ticket);
+    };
+    for (const { action, at, length } of steps) {
+      const call = calls[at % calls.length];
+      if (action === 'enter') {
+        const target = `${at % 3}`;
+        const ticket = window.enter({ lane: 'writes', target, series: at % 5 === 0 ? target : undefined });
+        calls.push({ ticket, target, length });
+        ticket.acquire(() => {}, length, false);
+      } else if (call !== undefined && action === 'end') end(call.ticket);
+      else if (call?.ticket.hasPlace && action === 'leaveSeries') call.ticket.leaveSeries();
+      else if (call?.ticket.hasPlace) {
+        call.ticket.release('failed');
+        call.length = length;
+        call.ticket.acquire(() => {}, length, true);
+      }
+      const open = calls.filter(({ ticket }) => ticket.hasPlace);
+      const mostOfTarget = Math.max(
+        ...times(3, (id) => open.filter(({ target }) => target === `${id}`).length),
+      );
+      const large = open.filter((one) => one.length > 0).length;
+      expect(open.length <= 6 && mostOfTarget <= 3 && large <= 4).toBe(true);
+    }
+    while (calls.length > 0) end(calls.find(({ ticket }) => ticket.hasPlace)!.ticket);
+    expect(vi.getTimerCount()).toBe(0);
+  });
+  fc.assert(property, { numRuns: 100 * MORE });
 });
 
 function createClients() {
@@ -291,17 +319,6 @@ it('ends an update at its deadline, whether it loses each round or its function 
   await expect(hanging).rejects.toThrow('its function has not returned in time. It was not applied');
   // Without pauses, there would be 500 rounds.
   expect(lose.mock.calls.length).toBeLessThan(250);
-});
-
-it('ends an update whose function hangs after a slow call has restarted its deadline', async () => {
-  const { urls, fetch } = new FakeCluster();
-  const client = connect(urls, {
-    batch: false,
-    timeoutMs: 30_000,
-    fetch: (url, init) => sleep(2100).then(() => fetch(url, init)),
-  });
-  const calls = [client.put('x', 1), client.update('y', () => new Promise(() => {}))];
-  expect(await tally(calls.map(outcomeOf), 7200)).toEqual({ served: 1, refused: 1 });
 });
 
 it.each([

@@ -1,8 +1,8 @@
 import type { AnyEventObject } from 'xstate';
 import { ERROR } from '../../../machines/error-codes.ts';
-import { canonical, fromJson, jsonObject, toJson, withoutTypes } from '../../../machines/json.ts';
+import { fromJson, jsonObject, toJson, withoutTypes } from '../../../machines/json.ts';
 import { type ActorRequest, STATUSES } from '../../../machines/server/actor-requests.ts';
-import type { Admission, Ticket } from '../../client/window.ts';
+import type { Ticket } from '../../client/window.ts';
 import { monotonicMs } from '../../host/clock.ts';
 import { randomId } from '../../host/entropy.ts';
 import { hash } from '../../util/hash.ts';
@@ -26,7 +26,9 @@ import { checkKey, scopeNumberedKey } from '../http/headers.ts';
 import { LIMITS } from '../http/limits.ts';
 import { ENVELOPE_BYTES, failure, withConditions } from '../http/route-helpers.ts';
 import { HttpError, malformed, unavailable } from '../util/http-error.ts';
+import { hashPayload } from '../wire/idempotency.ts';
 import { type ActorOperation, isPlainKey } from '../wire/operations.ts';
+import { awaitPlace } from './direct-calls.ts';
 
 /**
  * Validates, authorizes and executes reads and writes of a single actor. Used by the HTTP routes and by `startNode`.
@@ -72,7 +74,7 @@ export async function callActor(
   // The application may change its objects while the call waits.
   const state = ticket !== undefined && field === 'state' ? encode() : null;
   const length = (sent?.text ?? state)?.length ?? 0;
-  if (ticket !== undefined) await awaitPlace(ticket, length);
+  const submitInOrder = ticket && (await awaitPlace(ticket, length));
   const parsed =
     type.schemas === null
       ? null
@@ -97,23 +99,15 @@ export async function callActor(
   const op = buildOperation(call, field, payload);
   const isRewritten = parsed !== null || packed !== null;
   if (call.idempotencyKey !== undefined && (isRewritten || isPlainKey(call.idempotencyKey)))
-    Object.assign(op, { payloadHash: packed?.payloadHash ?? hashPayload(encoded ?? '') });
+    Object.assign(op, { payloadHash: packed?.payloadHash ?? hashEncoded(encoded ?? '') });
   const read = new Permission(caller, 'read', type, call.id);
-  const { outcome, index } = await submit(caller, op, payload?.length ?? 0).catch(async (error) => {
-    const isBusy = error.status === 429 || error.status === 503;
-    if (!isBusy || !ticket?.requeue()) throw await showRefusal(read, error);
-    await awaitPlace(ticket, length);
-    if (ticket.isOvertaken) throw await showRefusal(read, error);
-    return submit(caller, op, payload?.length ?? 0);
+  const attempt = () => submit(caller, op, payload?.length ?? 0);
+  const response = submitInOrder === undefined ? attempt() : submitInOrder(attempt);
+  const { outcome, index } = await response.catch(async (error) => {
+    throw await showRefusal(read, error);
   });
   if (outcome.type !== 'send_ok') return { index, body: JSON.stringify({ index }) };
   return { index, ...(await showOutcome(read, index, outcome)) };
-}
-
-/** @throws HttpError 429 if the call gets no place */
-async function awaitPlace(ticket: Ticket, length: number): Promise<void> {
-  const admission = await new Promise<Admission>((resolve) => ticket.acquire(resolve, length));
-  if ('refusal' in admission) throw unavailable(admission.refusal, 429);
 }
 
 /** @param text the encoded value of the call's `field`, if it has one */
@@ -155,12 +149,9 @@ function checkRoute(type: ActorType, event: AnyEventObject): void {
   if (problem !== null) throw malformed(problem);
 }
 
-/**
- * Hashes an event or input, to detect an idempotency key that is reused for other data. A retry must get the same hash,
- * so the hash ignores field order, and is taken before a schema adds defaults that may vary.
- */
-function hashPayload(text: string): number {
-  return hash(0, text.startsWith('{') ? canonical(fromJson(text)) : text);
+/** Hashes an encoded event or input as the caller gave it, before a schema adds defaults that may vary. */
+function hashEncoded(text: string): number {
+  return /^[{[]/.test(text) ? hashPayload(fromJson(text)) : hash(0, text);
 }
 
 /**
@@ -179,7 +170,10 @@ async function admitImport({ actors: { executor }, ask }: Caller, call: ActorCal
   }
   const { text, format } = 'body' in call ? call.body : asEncoded(encoded!);
   const token = randomId();
-  const packed = requireFit(await callExecutor(executor, 'packImport', { name, text, format, token }));
+  const hasPlainKey = call.idempotencyKey !== undefined && isPlainKey(call.idempotencyKey);
+  const packed = requireFit(
+    await callExecutor(executor, 'packImport', { name, text, format, token, hasPlainKey }),
+  );
   if (packed !== null) return packed;
   const problem = `the body is too large; without a snapshot, the limit is ${LIMITS.bodyBytes} bytes`;
   throw new HttpError(413, ERROR.malformedRequest, problem);

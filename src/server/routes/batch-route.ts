@@ -29,7 +29,7 @@ const ACTOR_READS = 16;
  * form a single group, because each group needs its own confirmation from a quorum. For the same reason, a smaller
  * number would slow down ordinary batches.
  */
-const FIRST_KEY_READS = 128;
+const FIRST_KEY_READS = 32;
 /** The headers that each call in a batch may set. All others, such as credentials, come from the batch request. */
 export const CALL_HEADERS: readonly string[] = [
   'idempotency-key',
@@ -170,7 +170,8 @@ async function respond(
 }
 
 function throwTooLong(): never {
-  throw new HttpError(504, ERROR.timeout, 'the batch response is too large; retry this call on its own');
+  const text = 'the batch response is too large; retry this call on its own';
+  throw new HttpError(504, ERROR.timeout, text, {}, { tooLarge: true });
 }
 
 /**

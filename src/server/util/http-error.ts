@@ -80,13 +80,17 @@ export function operationFailed({
   text,
   refusal,
   isBusy,
+  isBlocked,
 }: {
   readonly code: number;
   readonly text: string;
   readonly refusal?: object;
   readonly isBusy?: true;
+  readonly isBlocked?: true;
 }): HttpError {
-  if (code === ERROR.temporarilyUnavailable)
-    return isBusy ? new HttpError(429, code, text, RETRY, { overloaded: true }) : unavailable(text);
+  if (code === ERROR.temporarilyUnavailable) {
+    if (!isBusy) return unavailable(text);
+    return new HttpError(429, code, text, RETRY, { overloaded: true, ...(isBlocked && { blocked: true }) });
+  }
   return new HttpError(STATUS[code] ?? (isDefinite(code) ? 409 : 504), code, text, {}, refusal);
 }

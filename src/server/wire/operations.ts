@@ -218,6 +218,8 @@ export type Outcome =
       readonly reason?: RefusalReason;
       /** The actor is receiving requests faster than it can handle them. */
       readonly isBusy?: true;
+      /** With `isBusy`: the cause is no queue that moves, but a full receiver or a step that has ended the executor. */
+      readonly isBlocked?: true;
       /** The state of an actor that refused an event, and the event types that it accepts. */
       readonly refusal?: { readonly value: Json; readonly accepts: readonly string[] };
     });

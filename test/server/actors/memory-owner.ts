@@ -351,5 +351,6 @@ export function tickingClock(tickMs: () => number): () => number {
 function answerOf(outcome: Outcome, index: number): Answer {
   if (outcome.type === 'send_ok')
     return { index, ...JSON.parse(toRichJson(outcome.view)), emitted: JSON.parse(outcome.emitted) };
-  return outcome.type === 'error' ? { index, code: outcome.code, text: outcome.text } : { index };
+  if (outcome.type !== 'error') return { index };
+  return { index, code: outcome.code, text: outcome.text, ...(outcome.isBlocked && { isBlocked: true }) };
 }

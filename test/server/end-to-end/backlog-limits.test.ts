@@ -44,7 +44,10 @@ async function fillAndDrain(
   // On a busy machine, the first step after the restart can miss the deadline of its request.
   for (let retry = 0; retry < 10 && refusal.status >= 500; retry += 1) refusal = await sendMore();
   expect(refusal.status).toBe(429);
-  expect(refusal.body.text).toContain('too many events wait');
+  expect(refusal.body).toMatchObject({
+    text: expect.stringContaining('too many events wait'),
+    blocked: true,
+  });
 
   await receiver.resume();
   await sender.send({ type: 'SEND', count: 1, length: 0 });

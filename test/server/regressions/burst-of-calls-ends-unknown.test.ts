@@ -18,11 +18,12 @@ describe.each(['Raft', ...(hasPostgres ? ['PostgreSQL'] : [])])('on %s', (kind) 
       http: '127.0.0.1:0',
       logLevel: 'error',
       stepTimeoutMs: STEP_TIMEOUT_MS,
+      maxOpenCalls: 16,
       ...(store === undefined
         ? { dataDir, electionTimeoutMs: 8000 }
         : { store, storeSchema, leaseMs: 20_000 }),
     });
-    const client = connect(node.url, { deadlineMs: 100_000, timeoutMs: 20_000 });
+    const client = connect(node.url, { deadlineMs: 100_000, timeoutMs: 20_000, maxOpenCalls: 16 });
     onTestFinished(async () => {
       client.close();
       await node.stop();
@@ -39,8 +40,8 @@ describe.each(['Raft', ...(hasPostgres ? ['PostgreSQL'] : [])])('on %s', (kind) 
       admit.mockClear();
       const calls = numbers.map(send);
       await Promise.race(calls);
-      // Each response to the first 32 calls may have started two more.
-      expect(admit.mock.calls.length).toBeLessThanOrEqual(96);
+      // Each response to the first 16 calls may have started another one.
+      expect(admit.mock.calls.length).toBeLessThanOrEqual(48);
       await Promise.all(calls);
     }
 

@@ -15,6 +15,7 @@ const MEGABYTE = 'x'.repeat(1_000_000);
 const BODY = { index: 1, items: [], next: null, status: 'active', value: 'idle', context: {}, emitted: [] };
 const SERVED = { status: 200, headers: { 'actorum-index': '1' }, body: BODY };
 const TIMED_OUT = { status: 504, headers: {}, body: { applied: 'unknown' } };
+const TOO_LARGE = { ...TIMED_OUT, body: { applied: 'unknown', tooLarge: true } };
 
 const sleep = (ms: number) => new Promise((resolve) => setTimeout(resolve, ms));
 const times = <T>(length: number, make: (number: number) => T) => Array.from({ length }, (_, at) => make(at));
@@ -23,7 +24,7 @@ const times = <T>(length: number, make: (number: number) => T) => Array.from({ l
  * Connects to a simulated node, which serves the calls with `large` in their path one at a time, and others at once.
  * After `limitMs`, it responds with 504, but the work stays in its queue. Eight large responses fill a batch.
  */
-function connectToNode(largeMs: number, limitMs: number): Cluster {
+function connectToNode(largeMs: number, limitMs: number, maxOpenCalls?: number): Cluster {
   const attempts: number[] = [];
   let freeAtMs = 0;
   const serve = async (path: string) => {
@@ -34,8 +35,9 @@ function connectToNode(largeMs: number, limitMs: number): Cluster {
     return waitMs > limitMs ? TIMED_OUT : SERVED;
   };
   const serveBatch = (calls: readonly { path: string }[]) =>
-    Promise.all(calls.map(({ path }, at) => (path.includes('large') && at >= 8 ? TIMED_OUT : serve(path))));
+    Promise.all(calls.map(({ path }, at) => (path.includes('large') && at >= 8 ? TOO_LARGE : serve(path))));
   return connect('http://node', {
+    maxOpenCalls,
     async fetch(url, init) {
       const path = String(url);
       if (path.includes('/ready')) return Response.json({ attempts });
@@ -58,7 +60,7 @@ const CALLS = {
   list: (client, prefix) => client.list({ prefix }),
 } satisfies Record<string, Call>;
 
-describe('with default options, after a burst of small values', () => {
+describe('after a burst of small values', () => {
   beforeEach(() => void virtualTime());
   afterEach(() => {
     vi.useRealTimers();
@@ -71,8 +73,6 @@ describe('with default options, after a burst of small values', () => {
     { kind: 'list', count: 300, largeMs: 100, limitMs: 4500 },
     { kind: 'get', count: 300, largeMs: 100, limitMs: 4500 },
     { kind: 'snapshot', count: 300, largeMs: 100, limitMs: 4500 },
-    // On a slow link, the node's own time limit does not end a call.
-    { kind: 'list', count: 32, largeMs: 500, limitMs: 60_000 },
   ] as const)('a client serves $count large calls of the kind $kind', async (given) => {
     const { kind, count, largeMs, limitMs } = given;
     const client = connectToNode(largeMs, limitMs);
@@ -82,6 +82,13 @@ describe('with default options, after a burst of small values', () => {
     const calls = times(count, (number) => call(client, `large${number}`, MEGABYTE));
     const outcomes = await settled(Promise.allSettled(calls));
     expect(outcomes.filter(({ status }) => status === 'rejected').length).toBe(0);
+  });
+
+  it('on a slow link, a client with a smaller window serves large lists', async () => {
+    const client = connectToNode(500, 60_000, 8);
+    onTestFinished(() => client.close());
+    const lists = times(32, (number) => CALLS.list(client, `large${number}`));
+    await expect(settled(Promise.all(lists))).resolves.toHaveLength(32);
   });
 
   it('large events to an actor that does not respond leave room for other actors', async () => {
@@ -102,7 +109,8 @@ it('a node stops loading values once the response of a batch is full', async () 
   const { body } = await cluster.ask('n1', 'POST', '/batch', calls);
   const statuses = (body as { status: number }[]).map(({ status }) => status);
   expect(statuses).toEqual(times(200, (position) => (position < 8 ? 200 : 504)));
-  expect(stringify.mock.calls.filter(([value]) => value === MEGABYTE).length).toBeLessThan(150);
+  expect(body.at(-1).body).toMatchObject(TOO_LARGE.body);
+  expect(stringify.mock.calls.filter(([value]) => value === MEGABYTE).length).toBeLessThan(50);
 });
 
 it('a slow read does not hold back the later reads of its batch', async () => {

@@ -1,5 +1,5 @@
-// The window opened more calls to one actor than it could serve in time, so the node refused some, or applied them late.
-// The window must see how long a step blocks the thread, so this file cannot use `ignoreStalls`.
+// A window holds more calls to one actor than it can serve in time. The node refused some, or applied them out of order.
+// The node must see how long a step blocks the thread, so this file cannot use `ignoreStalls`.
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';

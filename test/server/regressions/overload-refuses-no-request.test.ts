@@ -105,6 +105,7 @@ it('events that queue up in one actor object succeed or are not sent, and keep t
   onTestFinished(() => void vi.useRealTimers());
   const sent: number[] = [];
   const client = connect('http://node', {
+    deadlineMs: 5000,
     async fetch(_url, init) {
       sent.push(JSON.parse(String(init?.body)).number);
       await new Promise((resolve) => setTimeout(resolve, 50));

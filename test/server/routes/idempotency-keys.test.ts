@@ -67,6 +67,33 @@ it('a retry may have a different field order, and different defaults from its sc
   await expect(tooLong).rejects.toThrow('1 to 255 characters');
 });
 
+it('keys, inputs and imports recognise the same retries as events', async () => {
+  const { client } = await ownNodes({ wallet });
+  const [first, reordered, other] = [
+    [{ cents: 5, bill: { id: 'b', due: 1 } }],
+    [{ bill: { due: 1, id: 'b' }, cents: 5 }],
+    [{ cents: 5, bill: { id: 'b', due: 2 } }],
+  ];
+  const options = { idempotencyKey: 'k' };
+  const padding = 'x'.repeat(1_100_000);
+  const snapshotOf = (value: unknown) => ({ status: 'active', value: {}, context: { value, padding } });
+  const calls: ((value: unknown) => Promise<{ readonly index: number }>)[] = [
+    (input) => client.actor('wallet', 'new').create({ input, ...options }),
+    (value) => client.actor('wallet', 'old').create({ snapshot: snapshotOf(value) as never, ...options }),
+  ];
+  if (!onPostgres())
+    calls.push(
+      (value) => client.put('a', value, options),
+      async (value) => client.put('b', value, { ifUnchanged: await client.get('b'), ...options }),
+      (value) => client.transaction({ success: [{ type: 'put', key: 'c', value }] }, options),
+    );
+  for (const call of calls) {
+    const { index } = await call(first);
+    expect(await call(reordered), String(call)).toMatchObject({ index });
+    await expect(call(other)).rejects.toThrow('an earlier, different request');
+  }
+});
+
 it('a promise asks another actor once, and keys keep their retention through a restore', async () => {
   let cluster: Cluster;
   let attempts = 0;

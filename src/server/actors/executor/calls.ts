@@ -1,5 +1,7 @@
+import { fromJson } from '../../../../machines/json.ts';
 import { hash } from '../../../util/hash.ts';
 import { isFields } from '../../../wire/values.ts';
+import { hashPayload } from '../../wire/idempotency.ts';
 import type { ActorTypes } from '../model/actor-types.ts';
 import { parseBody, reviveBody, type ValueText } from '../model/bodies.ts';
 import { splitName } from '../model/record.ts';
@@ -14,7 +16,7 @@ import { type ValidateCall, validateField } from './validation.ts';
 export type ActorCalls = ReturnType<typeof createActorCalls>;
 
 /** `token` must be unique, because the idempotency keys of the actor's invocations derive from it. */
-type PackCall = ValueText & { readonly name: string; readonly token: string };
+type PackCall = ValueText & { readonly name: string; readonly token: string; readonly hasPlainKey: boolean };
 
 /** Returns the functions that a node can call in every executor. They may run user code, but take no step. */
 export function createActorCalls(types: ActorTypes, context: StepContext) {
@@ -35,11 +37,13 @@ export function createActorCalls(types: ActorTypes, context: StepContext) {
 }
 
 /** Returns the payload of the operation for a large import, or null if the text has no snapshot. */
-function packText(live: LiveActor, { text, format }: ValueText) {
+function packText(live: LiveActor, { text, format, hasPlainKey }: PackCall) {
   const parsed = format === 'encoded' ? live.types.codec.decode(text) : parseBody(text);
   if (!isFields(parsed) || !('snapshot' in parsed)) return null;
   const body = format === 'rich' ? reviveBody(parsed, true) : parsed;
-  return { state: packImport(live, body), payloadHash: hash(0, text) };
+  // A client repeats a numbered request unchanged, so that text needs no second parse.
+  const payloadHash = hasPlainKey ? hashPayload(fromJson(text)) : hash(0, text);
+  return { state: packImport(live, body), payloadHash };
 }
 
 function catchMismatch<T>(run: () => T): { readonly result: T } | { readonly issue: Issue } {

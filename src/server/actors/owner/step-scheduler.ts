@@ -62,6 +62,8 @@ const SWEEP_TIMER = 'waiting jobs';
 const SWEEP_MS = 125;
 /** The executor counts as blocked if a batch takes this long. */
 const BLOCKED_MS = 500;
+/** Marks a refusal that may last however few requests arrive. Clients do not queue behind it. */
+const BLOCKED = { isBusy: true, isBlocked: true } as const;
 
 /**
  * Runs the queued jobs. Jobs without user code run in the node, and all others in the executor, one batch at a time. A
@@ -185,7 +187,7 @@ export class StepScheduler {
     const reason = job.request?.storedResult ? null : this.#offenders.findRefusal(job);
     if (reason === null) return null;
     if (job.cause.type === 'message') return { kind: 'deadLetter', reason };
-    return refuse(ERROR.temporarilyUnavailable, reason, { isBusy: true });
+    return refuse(ERROR.temporarilyUnavailable, reason, BLOCKED);
   }
 
   stop(): void {
@@ -212,7 +214,7 @@ export class StepScheduler {
       this.#backPressure.holdMessage(actor.name, receiver);
     } else {
       const text = `too many events wait for ${formatName(receiver)}; retry later`;
-      complete(job, job.cause, refuse(ERROR.temporarilyUnavailable, text, { isBusy: true }));
+      complete(job, job.cause, refuse(ERROR.temporarilyUnavailable, text, BLOCKED));
     }
     queue.schedule(actor);
   }
@@ -442,7 +444,7 @@ export class StepScheduler {
     if (this.#host.lacksSpace?.()) return refuse(code, `a disk is almost full, so ${title} takes no steps`);
     if (this.#offenders.holdsBack(job)) {
       const text = `requests like this one to ${title} have repeatedly ended the executor, so they wait for other work; the node's log has the cause`;
-      return refuse(code, text, { isBusy: true });
+      return refuse(code, text, BLOCKED);
     }
     if (!this.#host.executor.isRunning || job.id <= this.#lostId)
       return refuse(
@@ -459,7 +461,7 @@ export class StepScheduler {
         code,
         `${title} did not run, because synchronous code blocks the executor; retry the request`,
       );
-    return refuse(code, `the executor was too busy to run ${title}; retry the request`);
+    return refuse(code, `the executor was too busy to run ${title}; retry the request`, { isBusy: true });
   }
 
   /** Periodically handles jobs that have waited long: rejects late requests, and lets pauses and deletions go first. */

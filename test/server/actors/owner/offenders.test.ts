@@ -53,6 +53,7 @@ it.each(OFFENDERS)(
     expect(other).toMatchObject([{ status: 'active' }]);
     expect(hangs[0]![0]?.text).toContain('it hangs');
     expect(hangs.at(-1)![0]?.text).toMatch(/have repeatedly ended the executor|one like it has just failed/);
+    expect(hangs.at(-1)![0]).toMatchObject({ isBlocked: true });
   },
 );
 
