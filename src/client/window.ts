@@ -4,7 +4,7 @@ import { DEFAULT_DEADLINE_MS } from './options.ts';
 import { after, nowMs } from './platform.ts';
 
 /** The open calls of one lane: by default, and while their responses are too large for a batch. */
-const MAX_OPEN = { default: 128, large: 16 } as const;
+const MAX_OPEN = { default: 128, large: 8 } as const;
 /** The characters in the open calls of one lane. One call counts for at most `call`, so that it cannot fill the lane. */
 const MAX_LENGTH = { lane: 4_000_000, call: 1_000_000 } as const;
 /** The calls of one lane, open or waiting. */

@@ -100,8 +100,3 @@ export function innerFrames(stack: string | undefined, most: number): string[] {
 export function messageOf(error: unknown): string {
   return error instanceof Error ? error.message : String(error);
 }
-
-/** Names the class of an object for a message. Generated classes, such as those of protobufjs, may have no name. */
-export function nameClass(value: object): string {
-  return value.constructor?.name || 'a class without a name';
-}

@@ -210,7 +210,7 @@ export const IMPORT_RULES: readonly IForbiddenRuleType[] = [
       pathNot: [
         ...CLIENT,
         '^machines/(json|server/actor-requests|session/(session\\.machine|token))\\.ts$',
-        '^src/util/transient-map\\.ts$',
+        '^src/util/(class-name|transient-map)\\.ts$',
         packages('rxjs', 'valibot', 'xstate'),
       ],
     },

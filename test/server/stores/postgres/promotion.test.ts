@@ -1,8 +1,8 @@
 import pg from 'pg';
 import { expect, it, onTestFinished } from 'vitest';
 import { underLease } from '../../../../src/server/stores/postgres/database.ts';
-import { hasPostgres, newSchema, PostgresServer } from '../../../support/postgres.ts';
-import { connected, PATIENT, worker, write } from './workers.ts';
+import { hasPostgres, newSchema, type PostgresServer } from '../../../support/postgres.ts';
+import { connected, PATIENT, startSynchronousPair, worker, write } from './workers.ts';
 
 const STREAM = { headers: { accept: 'text/event-stream' } };
 const WATCH = { method: 'POST', body: JSON.stringify({ actors: [{ type: 'register', id: 'a' }] }) };
@@ -22,15 +22,7 @@ const READS: readonly (readonly [path: string, init?: RequestInit])[] = [
 ];
 
 it.runIf(hasPostgres)('reads nothing from an old primary once the promoted standby serves', async () => {
-  const primary = await PostgresServer.start();
-  const standby = await primary.copy();
-  onTestFinished(() => {
-    for (const server of [primary, standby]) server.end();
-  });
-  await primary.sql("alter system set synchronous_standby_names = '*'");
-  await primary.sql('select pg_reload_conf()');
-  const synchronous = () => primary.sql("select from pg_stat_replication where sync_state = 'sync'");
-  await expect.poll(synchronous, PATIENT).toHaveLength(1);
+  const { primary, standby } = await startSynchronousPair();
   // A lease must wait for the standby even if the user's commits need not.
   await primary.sql('alter user app set synchronous_commit = off');
   // The lease must outlast a stall of the machine, but the test has to wait for its end.

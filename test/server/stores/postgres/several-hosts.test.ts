@@ -2,8 +2,8 @@ import { expect, it, onTestFinished, vi } from 'vitest';
 import { connect } from '../../../../src/client/index.ts';
 import { DatabaseAway } from '../../../../src/server/stores/postgres/database.ts';
 import { parseUrl } from '../../../../src/server/stores/postgres/url.ts';
-import { hasPostgres, PostgresServer } from '../../../support/postgres.ts';
-import { connected, PATIENT, worker, write } from './workers.ts';
+import { hasPostgres, type PostgresServer } from '../../../support/postgres.ts';
+import { connected, startSynchronousPair, worker, write } from './workers.ts';
 
 const urlOf = (...servers: readonly { port: number }[]) =>
   `postgres://app@${servers.map(({ port }) => `127.0.0.1:${port}`)}/postgres`;
@@ -26,15 +26,7 @@ it.each([
 it.runIf(hasPostgres)(
   'a worker follows a failover, and the former primary acknowledges nothing',
   async () => {
-    const primary = await PostgresServer.start();
-    const standby = await primary.copy();
-    onTestFinished(() => {
-      for (const server of [primary, standby]) server.end();
-    });
-    await primary.sql("alter system set synchronous_standby_names = '*'");
-    await primary.sql('select pg_reload_conf()');
-    const synchronous = () => primary.sql("select from pg_stat_replication where sync_state = 'sync'");
-    await expect.poll(synchronous, PATIENT).toHaveLength(1);
+    const { primary, standby } = await startSynchronousPair();
     const withoutPrimary = connected(urlOf({ port: 1 }, standby), 'actorum').prepare();
     await expect(withoutPrimary).rejects.toThrow(DatabaseAway);
     await expect(withoutPrimary).rejects.toThrow(/no host is the primary.*ECONNREFUSED.*it is read-only/);

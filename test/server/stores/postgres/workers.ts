@@ -4,7 +4,7 @@ import { Owner } from '../../../../src/server/actors/owner/owner.ts';
 import { type EmbeddedNode, type NodeOptions, startNode } from '../../../../src/server/index.ts';
 import { Database } from '../../../../src/server/stores/postgres/database.ts';
 import { SOAK } from '../../../support/more.ts';
-import { borrowSchema, newSchema } from '../../../support/postgres.ts';
+import { borrowSchema, newSchema, PostgresServer } from '../../../support/postgres.ts';
 import { ownNodes } from '../../own-nodes.ts';
 import { alarm, listener, register } from './machines.ts';
 
@@ -52,6 +52,20 @@ export async function worker(options: NodeOptions): Promise<EmbeddedNode> {
   });
   onTestFinished(() => node.stop());
   return node;
+}
+
+/** A primary and its synchronous standby, until the end of the test. */
+export async function startSynchronousPair() {
+  const primary = await PostgresServer.start();
+  const standby = await primary.copy();
+  onTestFinished(() => {
+    for (const server of [primary, standby]) server.end();
+  });
+  await primary.sql("alter system set synchronous_standby_names = '*'");
+  await primary.sql('select pg_reload_conf()');
+  const synchronous = () => primary.sql("select from pg_stat_replication where sync_state = 'sync'");
+  await expect.poll(synchronous, PATIENT).toHaveLength(1);
+  return { primary, standby };
 }
 
 export function connected(store: string, schema: string): Database {
