@@ -144,6 +144,17 @@ export const y = [a, b, c, required, (await import('../mixed/b')).default];`,
   'mixed/waits.mjs': 'import { Kind } from "../src/kind";\nexport const y = await Kind.Light;',
   'view/tsconfig.json': tsconfig({ jsx: 'react', jsxFactory: 'h' }),
   'view/page.tsx': 'const h = (tag: string) => tag;\nexport const y = <p />;',
+  'mixed/cycle.ts':
+    'import { back } from "./cycle-back";\nexport const f = () => 1;\nexport const y = back();',
+  'mixed/cycle-back.ts': 'import { f } from "./cycle";\nexport const back = () => f() + 1;',
+  'mixed/script.ts': 'export const y = `\n#!/bin/sh`;',
+  'mixed/barrel.ts': 'export * from "deep";\nexport * from "./b";',
+  'built/index.js':
+    'var __exportStar = (from, to) => Object.assign(to, from);\n__exportStar(require("./part"), exports);',
+  'built/part.js': 'exports.part = 1;',
+  'esm/barrels.ts': `import { part } from '../built';
+import { b, build } from '../mixed/barrel';
+export const y = [part, b, typeof build];`,
   'loader/package.json': '{ "type": "module", "version": "1.0.0" }',
   'load.mjs': `import { loadModule } from './loader/dist/load-module.js';
 const results = {};
@@ -228,6 +239,9 @@ const LOADED: [string, object][] = [
   ['mixed/packages.ts', { source: 1, part: 2, main: 3, inner: 4 }],
   ['mixed/plain.cts', { c: 3, default: { c: 3 } }],
   ['mixed/optional.ts', { y: 1 }],
+  ['mixed/cycle.ts', { y: 2 }],
+  ['mixed/script.ts', { y: '\n#!/bin/sh' }],
+  ['esm/barrels.ts', { y: [1, 2, 'function'] }],
   ['view/page.tsx', { y: 'p' }],
 ];
 

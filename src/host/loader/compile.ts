@@ -19,6 +19,8 @@ export type Code = {
   readonly kind: 'code';
   readonly text: string;
   readonly imports: readonly Import[];
+  /** Whether the file is JavaScript that needed no compiler. */
+  readonly isPlain: boolean;
 };
 
 export type Compiled =
@@ -36,7 +38,7 @@ type Job = {
 };
 
 /** Raise this number when the same input gets another result, so that builds of one version do not share entries. */
-const CACHE_FORMAT = 1;
+const CACHE_FORMAT = 2;
 /** Gives `import()` the exports of an ES module that was compiled to CommonJS. */
 const UNWRAP = '.then((m) => (m.default?.__esModule ? m.default : m))';
 
@@ -148,7 +150,7 @@ function finish({ file, format }: Job, { code, map }: TransformResult): Code {
   const named = JSON.stringify({ ...(fromJson(map) as object), sources: [pathToFileURL(file).href] });
   const { text, imports } = toCode(code, format);
   const comment = `//# sourceMappingURL=data:application/json;base64,${Buffer.from(named).toString('base64')}`;
-  return { kind: 'code', text: text + comment, imports };
+  return { kind: 'code', text: text + comment, imports, isPlain: false };
 }
 
 function toCode(javaScript: string, format: Format): Code {
@@ -156,7 +158,8 @@ function toCode(javaScript: string, format: Format): Code {
   const text = ends
     .sort((a, b) => b - a)
     .reduce((code, end) => code.slice(0, end) + UNWRAP + code.slice(end), javaScript);
-  return { kind: 'code', text, imports: format === 'module' ? listImports(text) : listRequires(text) };
+  const imports = format === 'module' ? listImports(text) : listRequires(text);
+  return { kind: 'code', text, imports, isPlain: true };
 }
 
 function listImports(text: string): Import[] {

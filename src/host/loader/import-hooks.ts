@@ -41,8 +41,12 @@ export function load(url: string, context: Context, next: Next): unknown {
   const file = url.startsWith('file:') ? fileURLToPath(url) : '';
   if (isRequire(context) || !(isSource(file) || file.endsWith('.json'))) return next(url, context);
   const { options } = settings;
-  if (formatOf(file, settings) === 'commonjs' && compile(file, 'commonjs', options).kind !== 'awaits')
-    return { format: 'commonjs', source: wrapCommonJs(file), shortCircuit: true };
+  if (formatOf(file, settings) === 'commonjs') {
+    const compiled = compile(file, 'commonjs', options);
+    if (compiled.kind === 'code' && compiled.isPlain) return next(url, context);
+    if (compiled.kind !== 'awaits')
+      return { format: 'commonjs', source: wrapCommonJs(file), shortCircuit: true };
+  }
   return { format: 'module', source: codeOf(compile(file, 'module', options)).text, shortCircuit: true };
 }
 
@@ -52,20 +56,21 @@ function isRequire({ conditions = [] }: Context): boolean {
 }
 
 /**
- * Node.js gives CommonJS from a hook an incomplete `require`, so the wrapper passes the module to the hooks of
- * `require`. The rest never runs. Node.js searches it for the names of the exports, including those of `export *`.
+ * Node.js gives CommonJS from a hook an incomplete `require`, so the wrapper loads its own module with the real one.
+ * The rest never runs. Node.js searches it for the names of the exports, including those of `export *`.
  */
 function wrapCommonJs(file: string): string {
   const files = new Set([file]);
-  const parts = [`require('node:module')._extensions['.js'](module, ${JSON.stringify(file)});`];
+  const copies: string[] = [];
   // The loop also reaches the files that it adds.
   for (const exporter of files) {
     const { text } = codeOf(compile(exporter, 'commonjs', settings.options));
-    parts.push(`(function () {\n${text.replace(/^#!.*|^\/\/# sourceMappingURL=.*/gm, '')}\n});`);
+    // Node.js follows only the last file's `export *` from packages.
+    copies.unshift(`(function () {\n${text.replace(/^#!.*|\/\/# sourceMappingURL=\S*$/g, '')}\n});`);
     for (const [, specifier] of text.matchAll(/^__reExport\(\w+, require\("(.+?)"\)/gm)) {
       const found = findImport(specifier!, exporter, settings);
       if (found !== undefined && isSource(found)) files.add(found);
     }
   }
-  return parts.join('\n');
+  return [`require('node:module').createRequire(__filename)(__filename);`, ...copies].join('\n');
 }
