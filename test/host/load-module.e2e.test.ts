@@ -155,6 +155,17 @@ export const y = [a, b, c, required, (await import('../mixed/b')).default];`,
   'esm/barrels.ts': `import { part } from '../built';
 import { b, build } from '../mixed/barrel';
 export const y = [part, b, typeof build];`,
+  'library/package.json': '{ "type": "module", "main": "dist.js" }',
+  'library/dist.js': 'export const y = "main";',
+  'library/index.ts': 'export const y = "index";',
+  'esm/directory.ts': 'export { y } from "../library";',
+  'mixed/directory.ts': 'export { y } from "../library";',
+  'mixed/url.ts': 'export const y = require(new URL("b.ts", import.meta.url).href).b;',
+  'node_modules/dual/package.json': '{ "main": "main.js", "exports": { "import": "./own.mjs" } }',
+  'node_modules/dual/main.js': 'exports.y = "main";',
+  'node_modules/dual/own.mjs': 'export const y = "exports";',
+  'starter/tsconfig.json': tsconfig({ paths: { '*': ['../node_modules/*'] } }),
+  'starter/dual.mts': 'export { y } from "dual";',
   'loader/package.json': '{ "type": "module", "version": "1.0.0" }',
   'load.mjs': `import { loadModule } from './loader/dist/load-module.js';
 const results = {};
@@ -242,6 +253,10 @@ const LOADED: [string, object][] = [
   ['mixed/cycle.ts', { y: 2 }],
   ['mixed/script.ts', { y: '\n#!/bin/sh' }],
   ['esm/barrels.ts', { y: [1, 2, 'function'] }],
+  ['esm/directory.ts', { y: 'index' }],
+  ['mixed/directory.ts', { y: 'main' }],
+  ['mixed/url.ts', { y: 2 }],
+  ['starter/dual.mts', { y: 'exports' }],
   ['view/page.tsx', { y: 'p' }],
 ];
 

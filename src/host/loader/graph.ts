@@ -28,7 +28,7 @@ export async function compileGraph(entry: string, entryFormat: Format, settings:
     seen.add(file);
     const compiled = await compileAsync(file, format, settings.options);
     const found = compiled.kind === 'code' ? compiled.imports : [];
-    const imports = found.map((one) => ({ ...one, file: findSource(one.specifier, file, settings) }));
+    const imports = found.map((one) => ({ ...one, file: findSource(one.specifier, file, format, settings) }));
     for (const one of imports) {
       const next = one.file ?? findPackageSource(one.specifier, file);
       if (next !== undefined && !seen.has(next))
@@ -40,8 +40,13 @@ export async function compileGraph(entry: string, entryFormat: Format, settings:
   return graph;
 }
 
-function findSource(specifier: string, importer: string, settings: Settings): string | undefined {
-  const file = findImport(specifier, importer, settings);
+function findSource(
+  specifier: string,
+  importer: string,
+  format: Format,
+  settings: Settings,
+): string | undefined {
+  const file = findImport(specifier, importer, format, settings);
   return file !== undefined && (isSource(file) || file.endsWith('.json')) ? realpathSync(file) : undefined;
 }
 

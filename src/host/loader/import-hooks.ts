@@ -28,7 +28,7 @@ export function resolve(specifier: string, context: Context, next: Next): unknow
     if (found === undefined) throw error;
     return nextFile(found);
   };
-  const file = findImport(url ? fileURLToPath(url) : specifier, fileURLToPath(parentURL), settings);
+  const file = findImport(url ? fileURLToPath(url) : specifier, fileURLToPath(parentURL), 'module', settings);
   try {
     const result = file === undefined ? next(specifier, context) : nextFile(file);
     return result instanceof Promise ? result.catch(recover) : result;
@@ -68,7 +68,7 @@ function wrapCommonJs(file: string): string {
     // Node.js follows only the last file's `export *` from packages.
     copies.unshift(`(function () {\n${text.replace(/^#!.*|\/\/# sourceMappingURL=\S*$/g, '')}\n});`);
     for (const [, specifier] of text.matchAll(/^__reExport\(\w+, require\("(.+?)"\)/gm)) {
-      const found = findImport(specifier!, exporter, settings);
+      const found = findImport(specifier!, exporter, 'commonjs', settings);
       if (found !== undefined && isSource(found)) files.add(found);
     }
   }

@@ -1,5 +1,6 @@
 import { readFileSync } from 'node:fs';
 import Module from 'node:module';
+import { fileURLToPath } from 'node:url';
 import { codeOf, compile, hasModuleSyntax } from './compile.ts';
 import { findAfterFailure, findImport, findInPackages, isSource, type Settings } from './resolve.ts';
 
@@ -49,8 +50,9 @@ export function installRequireHooks(currentSettings: () => Settings): void {
     const next = (name: string) => resolveFilename.call(Module, name, parent, isMain, options);
     // `require.resolve` may name other folders to start from.
     const importer = options?.paths === undefined ? parent?.filename : undefined;
+    const specifier = request.startsWith('file:') ? fileURLToPath(request) : request;
     try {
-      return next((importer && findImport(request, importer, currentSettings())) || request);
+      return next((importer && findImport(specifier, importer, 'commonjs', currentSettings())) || specifier);
     } catch (error) {
       // The error has no path if a package without `exports` lacks the file.
       const folders =

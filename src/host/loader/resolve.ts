@@ -41,15 +41,25 @@ export function formatOf(file: string, { prefersModules }: Settings): Format {
   return readManifest(packageRoot(file)).type === 'module' ? 'module' : 'commonjs';
 }
 
-/** Resolves a path or an alias that a source imports. Returns undefined for what Node.js must resolve. */
-export function findImport(specifier: string, importer: string, { options }: Settings): string | undefined {
+/**
+ * Resolves a path or an alias that a source imports. Returns undefined for what Node.js must resolve.
+ * @param format that of the importer. Only CommonJS prefers the `main` of a directory to its index.
+ */
+export function findImport(
+  specifier: string,
+  importer: string,
+  format: Format,
+  { options }: Settings,
+): string | undefined {
+  const findInside = format === 'commonjs' ? findInDirectory : findIndex;
+  const find = (path: string) => findWithExtension(path) ?? findInside(path);
   if (!isSource(importer) || specifier.startsWith('node:')) return undefined;
   if (/^\.\.?(\/|$)/.test(specifier) || isAbsolute(specifier)) {
     const path = resolve(dirname(importer), specifier);
-    return /(^|\/)\.{0,2}$/.test(specifier) ? findInDirectory(path) : findFile(path);
+    return /(^|\/)\.{0,2}$/.test(specifier) ? findInside(path) : find(path);
   }
   if (!isUsersFile(importer)) return undefined;
-  return expandAlias(specifier, options).map(findFile).find(Boolean);
+  return expandAlias(specifier, options).map(find).find(Boolean);
 }
 
 /** Looks for the file that Node.js has failed to find, such as the target of `exports` in a package of sources. */
@@ -82,7 +92,11 @@ function findWithExtension(path: string): string | undefined {
 function findInDirectory(path: string): string | undefined {
   const { main } = readManifest(path);
   const mainPaths = typeof main === 'string' ? [join(path, main), join(path, main, 'index')] : [];
-  return [...mainPaths, join(path, 'index')].map(findWithExtension).find(Boolean);
+  return mainPaths.map(findWithExtension).find(Boolean) ?? findIndex(path);
+}
+
+function findIndex(directory: string): string | undefined {
+  return findWithExtension(join(directory, 'index'));
 }
 
 function isFile(path: string): boolean {
