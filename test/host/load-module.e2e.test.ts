@@ -166,6 +166,10 @@ export const y = [part, b, typeof build];`,
   'node_modules/dual/own.mjs': 'export const y = "exports";',
   'starter/tsconfig.json': tsconfig({ paths: { '*': ['../node_modules/*'] } }),
   'starter/dual.mts': 'export { y } from "dual";',
+  'node_modules/loose/index.mts': 'import { T } from "./types";\nexport const y: T = 1;',
+  'node_modules/loose/types.ts': 'export type T = number;',
+  'verbatim/tsconfig.json': tsconfig({ verbatimModuleSyntax: true }),
+  'verbatim/installed.mts': 'export { y } from "loose/index.mts";',
   'loader/package.json': '{ "type": "module", "version": "1.0.0" }',
   'load.mjs': `import { loadModule } from './loader/dist/load-module.js';
 const results = {};
@@ -257,6 +261,7 @@ const LOADED: [string, object][] = [
   ['mixed/directory.ts', { y: 'main' }],
   ['mixed/url.ts', { y: 2 }],
   ['starter/dual.mts', { y: 'exports' }],
+  ['verbatim/installed.mts', { y: 1 }],
   ['view/page.tsx', { y: 'p' }],
 ];
 

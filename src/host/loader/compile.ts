@@ -1,16 +1,14 @@
 import { readFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
-import { dirname, extname } from 'node:path';
+import { dirname, extname, relative, sep } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import type { Loader, TransformFailure, TransformOptions, TransformResult } from 'esbuild';
 import { fromJson } from '../../../machines/json.ts';
 import { packageVersion } from '../package.ts';
 import { keyOf, readCache, writeCache } from './cache.ts';
-import type { CompilerOptions } from './tsconfig.ts';
+import type { Format, Settings } from './resolve.ts';
 
 /** Compiles one file with esbuild, unless the cache has the result. The compiler is loaded only then. */
-
-export type Format = 'module' | 'commonjs';
 
 /** A static import or a `require` call. The positions are those of the specifier, without its quotes. */
 export type Import = { readonly specifier: string; readonly start: number; readonly end: number };
@@ -48,8 +46,8 @@ let versions: readonly unknown[] | undefined;
 let esbuild: typeof import('esbuild') | undefined;
 
 /** Compiles a file. A miss starts a thread as well as the compiler, so prefer `compileAsync`. */
-export function compile(file: string, format: Format, options: CompilerOptions): Compiled {
-  const job = createJob(file, format, options);
+export function compile(file: string, format: Format, settings: Settings): Compiled {
+  const job = createJob(file, format, settings);
   try {
     return lookUp(job) ?? store(job, finish(job, loadCompiler().transformSync(job.source, job.options)));
   } catch (error) {
@@ -58,12 +56,8 @@ export function compile(file: string, format: Format, options: CompilerOptions):
 }
 
 /** Compiles a file. Call `stopCompiler` after the last one. */
-export async function compileAsync(
-  file: string,
-  format: Format,
-  options: CompilerOptions,
-): Promise<Compiled> {
-  const job = createJob(file, format, options);
+export async function compileAsync(file: string, format: Format, settings: Settings): Promise<Compiled> {
+  const job = createJob(file, format, settings);
   try {
     return lookUp(job) ?? store(job, finish(job, await loadCompiler().transform(job.source, job.options)));
   } catch (error) {
@@ -103,7 +97,9 @@ function lex(source: string) {
   }
 }
 
-function createJob(file: string, format: Format, compilerOptions: CompilerOptions): Job {
+function createJob(file: string, format: Format, settings: Settings): Job {
+  const isInstalled = relative(settings.root, file).split(sep).includes('node_modules');
+  const compilerOptions = isInstalled ? {} : settings.options;
   const meta = { url: pathToFileURL(file).href, filename: file, dirname: dirname(file) };
   const options: TransformOptions = {
     loader: extname(file).replace(/^\.[cm]?/, '') as Loader,

@@ -1,9 +1,9 @@
 import { realpathSync } from 'node:fs';
 import Module, { createRequire, isBuiltin } from 'node:module';
 import { pathToFileURL } from 'node:url';
-import { type Compiled, codeOf, compileAsync, type Format, type Import } from './compile.ts';
+import { type Compiled, codeOf, compileAsync, type Import } from './compile.ts';
 import type { CommonJsModule } from './require-hooks.ts';
-import { findImport, formatOf, isSource, needsCompiler, type Settings } from './resolve.ts';
+import { type Format, findImport, formatOf, isSource, needsCompiler, type Settings } from './resolve.ts';
 
 /** The sources that a module imports before it runs. */
 
@@ -26,7 +26,7 @@ export async function compileGraph(entry: string, entryFormat: Format, settings:
   const seen = new Set<string>();
   async function visit(file: string, format: Format): Promise<void> {
     seen.add(file);
-    const compiled = await compileAsync(file, format, settings.options);
+    const compiled = await compileAsync(file, format, settings);
     const found = compiled.kind === 'code' ? compiled.imports : [];
     const imports = found.map((one) => ({ ...one, file: findSource(one.specifier, file, format, settings) }));
     for (const one of imports) {

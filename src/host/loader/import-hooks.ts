@@ -40,14 +40,13 @@ export function resolve(specifier: string, context: Context, next: Next): unknow
 export function load(url: string, context: Context, next: Next): unknown {
   const file = url.startsWith('file:') ? fileURLToPath(url) : '';
   if (isRequire(context) || !(isSource(file) || file.endsWith('.json'))) return next(url, context);
-  const { options } = settings;
   if (formatOf(file, settings) === 'commonjs') {
-    const compiled = compile(file, 'commonjs', options);
+    const compiled = compile(file, 'commonjs', settings);
     if (compiled.kind === 'code' && compiled.isPlain) return next(url, context);
     if (compiled.kind !== 'awaits')
       return { format: 'commonjs', source: wrapCommonJs(file), shortCircuit: true };
   }
-  return { format: 'module', source: codeOf(compile(file, 'module', options)).text, shortCircuit: true };
+  return { format: 'module', source: codeOf(compile(file, 'module', settings)).text, shortCircuit: true };
 }
 
 /** In the main thread, Node.js also calls these hooks for `require`, which has its own. */
@@ -64,7 +63,7 @@ function wrapCommonJs(file: string): string {
   const copies: string[] = [];
   // The loop also reaches the files that it adds.
   for (const exporter of files) {
-    const { text } = codeOf(compile(exporter, 'commonjs', settings.options));
+    const { text } = codeOf(compile(exporter, 'commonjs', settings));
     // Node.js follows only the last file's `export *` from packages.
     copies.unshift(`(function () {\n${text.replace(/^#!.*|\/\/# sourceMappingURL=\S*$/g, '')}\n});`);
     for (const [, specifier] of text.matchAll(/^__reExport\(\w+, require\("(.+?)"\)/gm)) {

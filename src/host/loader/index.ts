@@ -4,7 +4,7 @@ import { relative } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { UsageError } from '../../util/usage.ts';
 import { mayHaveOwnLoader } from '../launcher.ts';
-import { builtModuleFile, isUsersFile, partOfPackage } from '../package.ts';
+import { builtModuleFile, isUsersFile, packageRoot, partOfPackage } from '../package.ts';
 import { stopCompiler } from './compile.ts';
 import { compileGraph, evaluate, type Graph, isSelfContained } from './graph.ts';
 import { initialize, load, resolve } from './import-hooks.ts';
@@ -57,7 +57,11 @@ export async function compileAndLoad(file: string, method: Method): Promise<obje
 
 /** Compiles the sources of a module. If one of them has a top-level `await`, it compiles them as ES modules. */
 async function prepare(file: string, method: Method): Promise<{ graph: Graph; chosen: Settings }> {
-  const usual = { options: readCompilerOptions(file), prefersModules: settings?.prefersModules ?? false };
+  const usual = {
+    options: readCompilerOptions(file),
+    root: packageRoot(file),
+    prefersModules: settings?.prefersModules ?? false,
+  };
   const graph = await compileGraph(file, method === 'require' ? 'commonjs' : formatOf(file, usual), usual);
   if ([...graph.values()].every(({ compiled }) => compiled.kind !== 'awaits'))
     return { graph, chosen: usual };

@@ -27,7 +27,7 @@ export function installRequireHooks(currentSettings: () => Settings): void {
   const { _extensions: handlers, _resolveFilename: resolveFilename } = internals;
   const loadJavaScript = handlers['.js']!;
   const loadSource: Handler = (module, file) =>
-    module._compile(codeOf(compile(file, 'commonjs', currentSettings().options)).text, file, 'commonjs');
+    module._compile(codeOf(compile(file, 'commonjs', currentSettings())).text, file, 'commonjs');
 
   // Node.js passes all unknown extensions to this handler, too.
   handlers['.js'] = (module, file) => {

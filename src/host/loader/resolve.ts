@@ -3,14 +3,17 @@ import { dirname, extname, isAbsolute, join, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { fromJson } from '../../../machines/json.ts';
 import { isUsersFile, packageRoot } from '../package.ts';
-import type { Format } from './compile.ts';
 import { type CompilerOptions, expandAlias } from './tsconfig.ts';
 
 /** Finds the files that tsc and bundlers find, and Node.js does not. Nothing here is kept between processes. */
 
+export type Format = 'module' | 'commonjs';
+
 /** How the loader treats all files. It is JSON, because the thread of the hooks gets a copy. */
 export type Settings = {
   readonly options: CompilerOptions;
+  /** The package of the module. The options do not apply to the packages that it has installed. */
+  readonly root: string;
   /** Whether `.ts` and `.tsx` files are ES modules, whatever their package.json says. */
   readonly prefersModules: boolean;
 };
