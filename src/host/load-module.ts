@@ -5,6 +5,7 @@ import { setTimeout } from 'node:timers/promises';
 import { fileURLToPath, pathToFileURL } from 'node:url';
 import { MODULE_MACHINES, watchMachines } from '../runtime/introspection/machines.ts';
 import { isUsageError, UsageError } from '../util/usage.ts';
+import { isRefusal } from './loader/refusal.ts';
 import { isUsersFile } from './package.ts';
 
 /** The exports of a module by name. */
@@ -12,9 +13,6 @@ export type Exports = Readonly<Record<string, unknown>>;
 
 /** The file types that `loadModule` can load. */
 const MODULE_EXTENSIONS = ['.ts', '.mts', '.cts', '.tsx', '.js', '.mjs', '.cjs', '.jsx'];
-/** The codes with which Node.js refuses imports that a bundler accepts. */
-const NEEDS_BUNDLER =
-  /MODULE_NOT_FOUND|UNKNOWN_FILE_EXTENSION|UNSUPPORTED_(DIR_IMPORT|TYPESCRIPT)|IMPORT_(ASSERTION|ATTRIBUTE)/;
 /** The message of an error that a missing global of browsers causes. Node.js 25 has an empty `localStorage`. */
 const NEEDS_BROWSER = new RegExp(
   `^(${[
@@ -101,7 +99,7 @@ async function importFile(file: string): Promise<object> {
   if (!/\.[cm]?js$/.test(file)) return compile('import');
   return import(pathToFileURL(file).href).catch((refusal) => {
     // The compiler also locates a syntax error, which Node.js does not.
-    if (!NEEDS_BUNDLER.test(refusal?.code) && !(refusal instanceof SyntaxError)) throw refusal;
+    if (!isRefusal(refusal)) throw refusal;
     // Node.js remembers an import that has failed, but `require` has another cache.
     return compile('require');
   });

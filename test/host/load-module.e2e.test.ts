@@ -170,6 +170,13 @@ export const y = [part, b, typeof build];`,
   'node_modules/loose/types.ts': 'export type T = number;',
   'verbatim/tsconfig.json': tsconfig({ verbatimModuleSyntax: true }),
   'verbatim/installed.mts': 'export { y } from "loose/index.mts";',
+  'node_modules/undeclared/index.js': 'import one, { late } from "compiled";\nexport const y = [one, late];',
+  'mixed/undeclared.ts': 'export { y } from "undeclared";',
+  'node_modules/with-json/package.json': '{ "type": "module" }',
+  'node_modules/with-json/index.js': 'export { type as y } from "./package.json";',
+  'mixed/with-json.ts': 'export { y } from "with-json";',
+  'node_modules/waiting/index.mjs': 'export const y = await 1;',
+  'mixed/waiting.ts': 'export { y } from "waiting/index.mjs";',
   'loader/package.json': '{ "type": "module", "version": "1.0.0" }',
   'load.mjs': `import { loadModule } from './loader/dist/load-module.js';
 const results = {};
@@ -262,6 +269,8 @@ const LOADED: [string, object][] = [
   ['mixed/url.ts', { y: 2 }],
   ['starter/dual.mts', { y: 'exports' }],
   ['verbatim/installed.mts', { y: 1 }],
+  ['mixed/undeclared.ts', { y: [1, 1] }],
+  ['mixed/with-json.ts', { y: 'module' }],
   ['view/page.tsx', { y: 'p' }],
 ];
 
@@ -307,6 +316,7 @@ it('keeps the lines of errors, and sees an edit of an import', async () => {
 it('treats a file with top-level await as an ES module, although package.json has no type', async () => {
   expect(await loadAll(['waits.ts'])).toEqual({ 'waits.ts': { y: 'light' } });
   expect(await loadAll(['mixed/waits.mjs'])).toEqual({ 'mixed/waits.mjs': { y: 'light' } });
+  expect(await loadAll(['mixed/waiting.ts'])).toEqual({ 'mixed/waiting.ts': { y: 1 } });
 });
 
 it('ignores what fails after a module was loaded, for example because there is no browser', async () => {

@@ -10,7 +10,7 @@ import { compileGraph, evaluate, type Graph, isSelfContained } from './graph.ts'
 import { initialize, load, resolve } from './import-hooks.ts';
 import { detectOwnLoader } from './own-loader.ts';
 import { installRequireHooks } from './require-hooks.ts';
-import { formatOf, type Settings } from './resolve.ts';
+import { type Format, formatOf, type Settings } from './resolve.ts';
 import { readCompilerOptions } from './tsconfig.ts';
 
 /**
@@ -22,6 +22,8 @@ type Method = 'import' | 'require';
 
 /** The first releases in which the hooks of `module.registerHooks` leave the `require` of CommonJS intact. */
 const FIRST_WITH_SYNC_HOOKS = ['22.22.3', '24.11.1', '25.1.0'];
+/** The errors of esbuild and of Node.js. */
+const AWAIT_IN_COMMONJS = /Top-level await is currently not supported|ESM graph with top-level await/;
 
 const require = createRequire(import.meta.url);
 let ownLoader: Promise<Method | null> | undefined;
@@ -31,7 +33,8 @@ let settings: Settings | undefined;
 let registered: string | undefined;
 
 /**
- * Compiles and loads a module. The hooks stay registered, because the module may import more later.
+ * Compiles and loads a module. The hooks stay registered, because the module may import more later. If CommonJS would
+ * require a file with a top-level `await`, the sources are loaded as ES modules.
  * @param file a real path
  * @param method `require` if Node.js has already failed to import the file, which it remembers
  * @throws UsageError if the module needs decorator metadata, which esbuild cannot emit
@@ -42,7 +45,26 @@ export async function compileAndLoad(file: string, method: Method): Promise<obje
   if (ownMethod === 'import') return import(pathToFileURL(file).href);
   if (ownMethod === 'require') return { default: require(file) };
 
-  const { graph, chosen } = await partOfPackage(() => prepare(file, method)).finally(stopCompiler);
+  const prefersModules = settings?.prefersModules ?? false;
+  const usual = { options: readCompilerOptions(file), root: packageRoot(file), prefersModules };
+  const graph = await prepare(file, method === 'require' ? 'commonjs' : formatOf(file, usual), usual);
+  const loadAsModules = async (method: Method) => {
+    const chosen = { ...usual, prefersModules: true };
+    return run(file, await prepare(file, 'module', chosen), chosen, method);
+  };
+  if ([...graph.values()].some(({ compiled }) => compiled.kind === 'awaits')) return loadAsModules(method);
+  return run(file, graph, usual, method).catch((error) => {
+    // The graph lacks some files, such as the JavaScript of packages.
+    if (!AWAIT_IN_COMMONJS.test(String(error))) throw error;
+    return loadAsModules('require');
+  });
+}
+
+function prepare(file: string, format: Format, chosen: Settings): Promise<Graph> {
+  return partOfPackage(() => compileGraph(file, format, chosen)).finally(stopCompiler);
+}
+
+async function run(file: string, graph: Graph, chosen: Settings, method: Method): Promise<object> {
   if (chosen.options.emitDecoratorMetadata) refuseDecorators([...graph.keys()]);
   if (settings === undefined) installRequireHooks(() => settings!);
   settings = chosen;
@@ -53,20 +75,6 @@ export async function compileAndLoad(file: string, method: Method): Promise<obje
   registerImportHooks(chosen);
   if (method === 'import') return import(pathToFileURL(file).href);
   return isCommonJs ? requireFile(file) : import(`${pathToFileURL(file)}?again`);
-}
-
-/** Compiles the sources of a module. If one of them has a top-level `await`, it compiles them as ES modules. */
-async function prepare(file: string, method: Method): Promise<{ graph: Graph; chosen: Settings }> {
-  const usual = {
-    options: readCompilerOptions(file),
-    root: packageRoot(file),
-    prefersModules: settings?.prefersModules ?? false,
-  };
-  const graph = await compileGraph(file, method === 'require' ? 'commonjs' : formatOf(file, usual), usual);
-  if ([...graph.values()].every(({ compiled }) => compiled.kind !== 'awaits'))
-    return { graph, chosen: usual };
-  const chosen = { ...usual, prefersModules: true };
-  return { graph: await compileGraph(file, 'module', chosen), chosen };
 }
 
 /** Returns the exports of CommonJS as `import()` would. */

@@ -2,6 +2,7 @@ import { readFileSync } from 'node:fs';
 import Module from 'node:module';
 import { fileURLToPath } from 'node:url';
 import { codeOf, compile, hasModuleSyntax } from './compile.ts';
+import { isRefusal } from './refusal.ts';
 import { findAfterFailure, findImport, findInPackages, isSource, type Settings } from './resolve.ts';
 
 /** Lets `require` load sources, all of them as CommonJS. Node.js 20 has no public API for that. */
@@ -32,13 +33,14 @@ export function installRequireHooks(currentSettings: () => Settings): void {
   // Node.js passes all unknown extensions to this handler, too.
   handlers['.js'] = (module, file) => {
     if (isSource(file)) return loadSource(module, file);
+    // A file that is not declared as an ES module was written for a bundler, so Node.js must not go by its syntax.
+    const run = module._compile.bind(module);
+    module._compile = (code, name, format) => run(code, name, format ?? 'commonjs');
     try {
       loadJavaScript(module, file);
     } catch (error) {
       // Some packages have ES modules that only a bundler can load.
-      const { code = '' } = Object(error);
-      if (!/^ERR_(REQUIRE_ESM|MODULE_NOT_FOUND|UNSUPPORTED_DIR_IMPORT)/.test(code)) throw error;
-      if (!hasModuleSyntax(readFileSync(file, 'utf8'))) throw error;
+      if (!isRefusal(error) || !hasModuleSyntax(readFileSync(file, 'utf8'))) throw error;
       loadSource(module, file);
     }
   };
