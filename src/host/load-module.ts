@@ -24,6 +24,8 @@ const NEEDS_BROWSER = new RegExp(
 /** XState needs several frames for each level of a chart, so V8's default of ten ends before the user's file. */
 const STACK_FRAMES = 100;
 
+let loader: typeof import('./loader/index.ts') | undefined;
+
 /** Whether an argument of a command looks like a path, and not like a name: `./raft`, `raft.ts`. */
 export function isPath(argument: string): boolean {
   return /[/\\]/.test(argument) || extname(argument) !== '';
@@ -93,10 +95,12 @@ export async function loadWithMachines(file: string): Promise<Exports> {
 /** JavaScript that Node.js can run is imported as it is, without loading a compiler. */
 async function importFile(file: string): Promise<object> {
   const compile = async (method: 'import' | 'require') => {
-    const { compileAndLoad } = await import('./loader/index.ts');
-    return compileAndLoad(file, method);
+    loader = await import('./loader/index.ts');
+    return loader.compileAndLoad(file, method);
   };
   if (!/\.[cm]?js$/.test(file)) return compile('import');
+  // The file may share sources with an earlier module.
+  loader?.registerImportHooks();
   return import(pathToFileURL(file).href).catch((refusal) => {
     // The compiler also locates a syntax error, which Node.js does not.
     if (!isRefusal(refusal)) throw refusal;

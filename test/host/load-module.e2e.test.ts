@@ -177,6 +177,12 @@ export const y = [part, b, typeof build];`,
   'mixed/with-json.ts': 'export { y } from "with-json";',
   'node_modules/waiting/index.mjs': 'export const y = await 1;',
   'mixed/waiting.ts': 'export { y } from "waiting/index.mjs";',
+  'esm/script.js': 'export { order } from "./parts/state";',
+  'mixed/computed.ts': 'export const { load } = require(["./", "lazy"].join(""));',
+  'mixed/lazy.ts': 'export const load = () => import("./b");',
+  'mixed/computed.mts': `import { createRequire } from 'node:module';
+const [computed] = ['./computed'].map(createRequire(import.meta.url));
+export const then = (done: any, fail: any) => computed.load().then(({ b }: any) => done({ b }), fail);`,
   'loader/package.json': '{ "type": "module", "version": "1.0.0" }',
   'load.mjs': `import { loadModule } from './loader/dist/load-module.js';
 const results = {};
@@ -285,6 +291,15 @@ it('gives the same results from the cache', async () => {
 it('shares the modules of self-contained files with those that need hooks', async () => {
   const names = ['esm/main.ts', 'esm/second.ts', 'esm/fails.ts', 'mixed/plain.cts', 'esm/later.ts'];
   expect(await loadAll(names)).toEqual(Object.fromEntries(names.map((name) => [name, results[name]])));
+});
+
+it('shares the sources of a self-contained module with JavaScript that is loaded later', async () => {
+  const { 'esm/script.js': exported } = await loadAll(['esm/main.ts', 'esm/script.js']);
+  expect(exported).toEqual({ order: MAIN.order });
+});
+
+it('supports import() in a file that a self-contained module requires by a computed name', async () => {
+  expect(await loadAll(['mixed/computed.mts'])).toEqual({ 'mixed/computed.mts': { b: 2 } });
 });
 
 it.each([

@@ -66,13 +66,13 @@ function prepare(file: string, format: Format, chosen: Settings): Promise<Graph>
 
 async function run(file: string, graph: Graph, chosen: Settings, method: Method): Promise<object> {
   if (chosen.options.emitDecoratorMetadata) refuseDecorators([...graph.keys()]);
-  if (settings === undefined) installRequireHooks(() => settings!);
+  if (settings === undefined) installRequireHooks(() => settings!, registerImportHooks);
   settings = chosen;
   process.setSourceMapsEnabled(true);
 
   const isCommonJs = graph.get(file)!.format === 'commonjs';
   if (canAvoidThread() && isSelfContained(graph)) return isCommonJs ? requireFile(file) : evaluate(graph);
-  registerImportHooks(chosen);
+  registerImportHooks();
   if (method === 'import') return import(pathToFileURL(file).href);
   return isCommonJs ? requireFile(file) : import(`${pathToFileURL(file)}?again`);
 }
@@ -98,16 +98,17 @@ function canAvoidThread(): boolean {
   );
 }
 
-function registerImportHooks(chosen: Settings): void {
-  const json = JSON.stringify(chosen);
-  if (json === registered) return;
+/** Lets `import` load sources as the last compiled module would. That module may not have needed the hooks. */
+export function registerImportHooks(): void {
+  const json = JSON.stringify(settings);
+  if (settings === undefined || json === registered) return;
   if (hasSyncHooks()) {
     const { registerHooks } = Module as unknown as { registerHooks(hooks: object): void };
-    initialize(chosen);
+    initialize(settings);
     if (registered === undefined) registerHooks({ resolve, load });
   } else {
     // The thread evaluates the module once, and calls `initialize` for each registration.
-    Module.register(pathToFileURL(builtModuleFile('import-hooks')), { data: chosen });
+    Module.register(pathToFileURL(builtModuleFile('import-hooks')), { data: settings });
   }
   registered = json;
 }

@@ -23,12 +23,18 @@ type Internals = {
 
 const internals = Module as unknown as Internals;
 
-/** @param currentSettings is called for each file */
-export function installRequireHooks(currentSettings: () => Settings): void {
+/**
+ * @param currentSettings is called for each file
+ * @param beforeImport is called before a source runs that has an `import()`
+ */
+export function installRequireHooks(currentSettings: () => Settings, beforeImport: () => void): void {
   const { _extensions: handlers, _resolveFilename: resolveFilename } = internals;
   const loadJavaScript = handlers['.js']!;
-  const loadSource: Handler = (module, file) =>
-    module._compile(codeOf(compile(file, 'commonjs', currentSettings())).text, file, 'commonjs');
+  const loadSource: Handler = (module, file) => {
+    const { text } = codeOf(compile(file, 'commonjs', currentSettings()));
+    if (/\bimport\s*\(/.test(text)) beforeImport();
+    module._compile(text, file, 'commonjs');
+  };
 
   // Node.js passes all unknown extensions to this handler, too.
   handlers['.js'] = (module, file) => {
