@@ -8,7 +8,7 @@ import { findAfterFailure, findImport, findInPackages, isSource, type Settings }
 /** Lets `require` load sources, all of them as CommonJS. Node.js 20 has no public API for that. */
 
 export type CommonJsModule = NodeJS.Module & {
-  _compile(code: string, file: string, format?: 'module' | 'commonjs'): void;
+  _compile(code: string, file: string, format?: 'module' | 'commonjs' | undefined): void;
 };
 type Handler = (module: CommonJsModule, file: string) => void;
 type Internals = {
@@ -20,6 +20,9 @@ type Internals = {
     options?: { readonly paths?: unknown },
   ): string;
 };
+
+/** Spares most CommonJS files the lexer. */
+const IMPORT_OR_EXPORT = /(^|[;}])[ \t]*(import|export)\b/m;
 
 const internals = Module as unknown as Internals;
 
@@ -39,9 +42,13 @@ export function installRequireHooks(currentSettings: () => Settings, beforeImpor
   // Node.js passes all unknown extensions to this handler, too.
   handlers['.js'] = (module, file) => {
     if (isSource(file)) return loadSource(module, file);
-    // A file that is not declared as an ES module was written for a bundler, so Node.js must not go by its syntax.
-    const run = module._compile.bind(module);
-    module._compile = (code, name, format) => run(code, name, format ?? 'commonjs');
+    // An ES module that its package does not declare was written for a bundler, whose default imports differ.
+    const run = module._compile;
+    module._compile = (code, name, format) => {
+      module._compile = run;
+      const isUndeclared = format !== 'module' && IMPORT_OR_EXPORT.test(code) && hasModuleSyntax(code);
+      return isUndeclared ? loadSource(module, file) : module._compile(code, name, format);
+    };
     try {
       loadJavaScript(module, file);
     } catch (error) {
