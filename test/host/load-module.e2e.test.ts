@@ -183,6 +183,9 @@ export const y = [part, b, typeof build];`,
   'mixed/computed.mts': `import { createRequire } from 'node:module';
 const [computed] = ['./computed'].map(createRequire(import.meta.url));
 export const then = (done: any, fail: any) => computed.load().then(({ b }: any) => done({ b }), fail);`,
+  'esm/alias-query.ts': 'export { url } from "~/url.js?v=2";',
+  'node_modules/callable/index.js': 'module.exports = Object.assign(() => {}, { __esModule: true });',
+  'esm/function.ts': 'export const y = typeof (await import("callable")).default;',
   'loader/package.json': '{ "type": "module", "version": "1.0.0" }',
   'load.mjs': `import { loadModule } from './loader/dist/load-module.js';
 const results = {};
@@ -277,6 +280,8 @@ const LOADED: [string, object][] = [
   ['verbatim/installed.mts', { y: 1 }],
   ['mixed/undeclared.ts', { y: [1, 1] }],
   ['mixed/with-json.ts', { y: 'module' }],
+  ['esm/alias-query.ts', { url: expect.stringMatching(/parts\/url\.ts\?v=2$/) }],
+  ['esm/function.ts', { y: 'function' }],
   ['view/page.tsx', { y: 'p' }],
 ];
 

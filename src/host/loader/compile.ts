@@ -38,7 +38,7 @@ type Job = {
 /** Raise this number when the same input gets another result, so that builds of one version do not share entries. */
 const CACHE_FORMAT = 2;
 /** Gives `import()` the exports of an ES module that was compiled to CommonJS. */
-const UNWRAP = '.then((m) => (m.default?.__esModule ? m.default : m))';
+const UNWRAP = '.then((m) => (typeof m.default === "object" && m.default?.__esModule ? m.default : m))';
 
 const require = createRequire(import.meta.url);
 const results = new Map<string, Compiled>();

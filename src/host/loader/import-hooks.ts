@@ -21,14 +21,15 @@ export function resolve(specifier: string, context: Context, next: Next): unknow
   if (isRequire(context) || !parentURL.startsWith('file:')) return next(specifier, context);
   const isUrl = /^(\.\.?(\/|$)|\/|file:)/.test(specifier);
   const url = isUrl ? new URL(specifier, parentURL) : undefined;
-  const nextFile = (file: string) =>
-    next(pathToFileURL(file).href + (url ? url.search + url.hash : ''), context);
+  const name = url ? fileURLToPath(url) : specifier.replace(/\?.*/, '');
+  const query = url ? url.search + url.hash : specifier.slice(name.length);
+  const nextFile = (file: string) => next(pathToFileURL(file).href + query, context);
   const recover = (error: unknown) => {
     const found = findAfterFailure(error);
     if (found === undefined) throw error;
     return nextFile(found);
   };
-  const file = findImport(url ? fileURLToPath(url) : specifier, fileURLToPath(parentURL), 'module', settings);
+  const file = findImport(name, fileURLToPath(parentURL), 'module', settings);
   try {
     const result = file === undefined ? next(specifier, context) : nextFile(file);
     return result instanceof Promise ? result.catch(recover) : result;
