@@ -186,6 +186,9 @@ export const then = (done: any, fail: any) => computed.load().then(({ b }: any) 
   'esm/alias-query.ts': 'export { url } from "~/url.js?v=2";',
   'node_modules/callable/index.js': 'module.exports = Object.assign(() => {}, { __esModule: true });',
   'esm/function.ts': 'export const y = typeof (await import("callable")).default;',
+  'esm/invalid.ts': 'import "./parts/invalid";',
+  'esm/parts/invalid.js': '\nlet a b;',
+  'invalid.cjs': '\nlet a b;',
   'loader/package.json': '{ "type": "module", "version": "1.0.0" }',
   'load.mjs': `import { loadModule } from './loader/dist/load-module.js';
 const results = {};
@@ -372,6 +375,8 @@ const REFUSED: [string, RegExp, RegExp][] = [
   ['esm/fails.ts', /failed \(esm.parts.fails\.ts:3:7\)$/, /^correct the module$/],
   ['mixed/fails.mts', /failed \(mixed.fails\.ts:3:7\)$/, /^correct the module$/],
   ['torn.mjs', /\(torn\.mjs:1:19\)$/, /syntax/],
+  ['esm/invalid.ts', /\(esm.parts.invalid\.js:2:7\)$/, /syntax/],
+  ['invalid.cjs', /\(invalid\.cjs:2:7\)$/, /syntax/],
   ['lost.mts', /^lost\.mts imports "\.\/nowhere"/, /^correct the import$/],
   ['nest/throws.ts', /throws\.ts has decorators.*emitDecoratorMetadata/, /^compile the project first/],
   ['nest/app.mts', /entity\.mts has decorators/, /^compile the project first/],

@@ -65,6 +65,16 @@ export async function compileAsync(file: string, format: Format, settings: Setti
   }
 }
 
+/** @throws SyntaxError with a position, which Node.js does not give, if plain JavaScript is invalid */
+export function checkSyntax(file: string, format: Format, settings: Settings): void {
+  const job = createJob(file, format, settings);
+  try {
+    loadCompiler().transformSync(job.source, job.options);
+  } catch (error) {
+    codeOf(explainFailure(job, error));
+  }
+}
+
 /** Ends the process of esbuild, if there is one. The next miss starts it again. */
 export async function stopCompiler(): Promise<void> {
   await esbuild?.stop();

@@ -5,7 +5,7 @@ import { pathToFileURL } from 'node:url';
 import { UsageError } from '../../util/usage.ts';
 import { mayHaveOwnLoader } from '../launcher.ts';
 import { builtModuleFile, isUsersFile, packageRoot, partOfPackage } from '../package.ts';
-import { stopCompiler } from './compile.ts';
+import { checkSyntax, stopCompiler } from './compile.ts';
 import { compileGraph, evaluate, type Graph, isSelfContained } from './graph.ts';
 import { initialize, load, resolve } from './import-hooks.ts';
 import { detectOwnLoader } from './own-loader.ts';
@@ -71,10 +71,17 @@ async function run(file: string, graph: Graph, chosen: Settings, method: Method)
   process.setSourceMapsEnabled(true);
 
   const isCommonJs = graph.get(file)!.format === 'commonjs';
-  if (canAvoidThread() && isSelfContained(graph)) return isCommonJs ? requireFile(file) : evaluate(graph);
-  registerImportHooks();
-  if (method === 'import') return import(pathToFileURL(file).href);
-  return isCommonJs ? requireFile(file) : import(`${pathToFileURL(file)}?again`);
+  try {
+    if (canAvoidThread() && isSelfContained(graph)) return isCommonJs ? requireFile(file) : evaluate(graph);
+    registerImportHooks();
+    if (method === 'import') return await import(pathToFileURL(file).href);
+    return isCommonJs ? requireFile(file) : await import(`${pathToFileURL(file)}?again`);
+  } catch (error) {
+    if (!(error instanceof SyntaxError)) throw error;
+    for (const [source, { format, compiled }] of graph)
+      if (compiled.kind === 'code' && compiled.isPlain) checkSyntax(source, format, chosen);
+    throw error;
+  }
 }
 
 /** Returns the exports of CommonJS as `import()` would. */
