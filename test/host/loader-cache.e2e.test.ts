@@ -116,6 +116,20 @@ it('loads a chart although the cache cannot be written', async () => {
   expect(await ask()).toMatchObject({ word: 'one', compiles: true });
 });
 
+it('creates no home directory, and no folder in that of another user', () => {
+  vi.stubEnv('XDG_CACHE_HOME', '');
+  vi.stubEnv('HOME', at('home'));
+  writeCache(keyOf(1), 'text');
+  expect(fs.existsSync(at('home'))).toBe(false);
+
+  fs.mkdirSync(at('home'));
+  if (process.geteuid!() === 0) fs.chownSync(at('home'), 1, 1);
+  const asRoot = vi.spyOn(process, 'geteuid').mockReturnValue(0);
+  writeCache(keyOf(1), 'text');
+  asRoot.mockRestore();
+  expect(fs.readdirSync(at('home'))).toEqual([]);
+});
+
 it('runs no entry that another user can have written', async () => {
   await ask();
   const entry = findEntryOfWord();

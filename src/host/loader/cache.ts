@@ -1,6 +1,7 @@
 import { createHash, randomUUID } from 'node:crypto';
 import {
   closeSync,
+  existsSync,
   fstatSync,
   mkdirSync,
   openSync,
@@ -59,7 +60,7 @@ export function writeCache(key: string, text: string): void {
   if (content.length > FOLDER_LIMIT_BYTES) return;
   try {
     const file = pathOf(key);
-    mkdirSync(dirname(file), { recursive: true, mode: 0o700 });
+    for (const folder of ['../../..', '../..', '..']) createFolder(join(file, folder));
     if (!isPrivate(statSync(dirname(file)))) return;
     trim(dirname(file), FOLDER_LIMIT_BYTES - Math.max(content.length, MIN_FILE_BYTES));
     const draft = `${file}.${randomUUID()}`;
@@ -75,6 +76,19 @@ function pathOf(key: string): string {
   const root = isAbsolute(given) ? given : join(homedir(), '.cache');
   if (!isAbsolute(root)) throw new Error('the user has no home directory');
   return join(root, 'actorum', String(Number.parseInt(key.slice(0, 2), 16) % FOLDERS), key);
+}
+
+/** Under `sudo`, the home directory may be that of another user, who could not use the folder afterwards. */
+function createFolder(folder: string): void {
+  if (existsSync(folder)) return;
+  const { uid } = statSync(dirname(folder));
+  if (uid !== 0 && uid !== process.geteuid?.())
+    throw new Error(`${folder} would be in a folder of another user`);
+  try {
+    mkdirSync(folder, 0o700);
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code !== 'EEXIST') throw error;
+  }
 }
 
 /** Whether only this user can write to a file or folder. Windows has no such modes. */
