@@ -29,9 +29,6 @@ type OpenOperation = {
   readonly onCompletion: OnCompletion;
   /** The nodes to which the client has sent a message during this operation. */
   readonly asked: Set<string>;
-  /** The `msg_id` of each message that it has sent. */
-  readonly msgIds: Set<unknown>;
-  hasReply: boolean;
 };
 
 /** The advice for a client whose operation stays open although the faults have ended. */
@@ -43,10 +40,6 @@ const FIRST_CALL_ID = 1_000_000;
 
 /** Runs the client chart of a protocol, in `sim`, in `test` or in a node. It never crashes, and has no timeout but its own. */
 export class ChartClient {
-  /** Whether it has only asked the node of each operation, and has only received timely replies to those requests. */
-  isPlain = true;
-  /** Whether its latest operation has ended at a timeout, without any reply to its requests. */
-  hasTimedOut = false;
   readonly #actor: NodeActor;
   readonly #host: ChartClientHost;
   /** The functions that cancel the running timers, by the names of the timers. */
@@ -67,14 +60,11 @@ export class ChartClient {
 
   /** Gives an idle client its next operation. */
   perform(node: string, request: Request, onCompletion: OnCompletion): void {
-    this.#open = { node, request, onCompletion, asked: new Set(), msgIds: new Set(), hasReply: false };
+    this.#open = { node, request, onCompletion, asked: new Set() };
     this.#step({ type: 'operation', node, request: request as JsonEvent });
   }
 
   receive(src: string, body: JsonEvent): void {
-    if (body.in_reply_to !== undefined && this.#open?.msgIds.has(body.in_reply_to))
-      this.#open.hasReply = true;
-    else this.isPlain = false;
     this.#step({ type: 'message', src, body });
   }
 
@@ -97,13 +87,10 @@ export class ChartClient {
     }
     for (const { dest, body } of step.sent) {
       if (this.#host.nodes.includes(dest)) this.#open?.asked.add(dest);
-      this.#open?.msgIds.add(body.msg_id);
-      this.isPlain &&= dest === this.#open?.node;
       this.#host.send(dest, body);
     }
     if (step.completion === null) return;
-    const { node, asked, hasReply, onCompletion } = this.#open!;
-    this.hasTimedOut = cause.type === 'timer' && asked.size > 0 && !hasReply;
+    const { node, asked, onCompletion } = this.#open!;
     this.#open = null;
     onCompletion(step.completion, cause.type === 'message' && asked.has(cause.src) ? cause.src : node);
   }

@@ -33,6 +33,8 @@ export type ProcessClient = {
   call(node: string, request: Request, timeoutMs?: number): Promise<Reply>;
   /** Ends the open call, if there is one, without a reply. The client is not used again. */
   close(): void;
+  /** Ends the open call without a reply. A client chart decides that itself. */
+  giveUp?(): void;
   /** The node that has served the latest call, if the client chooses its nodes itself. */
   readonly server?: string | undefined;
   readonly chart?: ChartClient;
@@ -180,6 +182,10 @@ export class ProcessClients extends ClientDriver {
     for (const connection of this.#connections.values()) connection.close();
     await yieldToEventLoop();
     if (this.#errors.length > 0) throw this.#errors[0];
+  }
+
+  protected timeOut(name: string): void {
+    this.#connections.get(name)?.giveUp?.();
   }
 
   protected after(delayMs: number, run: () => void): void {

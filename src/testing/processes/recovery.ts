@@ -1,6 +1,7 @@
 import { sleep, sleepActive } from '../../host/clock.ts';
 import { hasDefiniteResult, type Json } from '../histories/index.ts';
 import { canonicalJson } from '../histories/json.ts';
+import { isUnsupported } from '../workloads/maelstrom.ts';
 import type { Wait, Waiting } from '../workloads/progress.ts';
 import type { Call, CallOutcome, Clients } from '../workloads/workload.ts';
 import type { Client } from './clients.ts';
@@ -22,8 +23,6 @@ export type RecoveryOptions = {
 };
 
 const RETRY_MS = 50;
-/** The error of an operation whose type the node does not know. */
-const NOT_SUPPORTED = /^code 10\b/;
 
 /** How often `waitFor` tests its condition. */
 const POLL_MS = 5;
@@ -101,7 +100,7 @@ export async function awaitReplies(
       // A reply that Maelstrom would reject is already a finding, and a retry would not help.
       if (abandoned.aborted || outcome.error === 'malformed reply') return false;
       const { f, key } = call.operation;
-      if (NOT_SUPPORTED.test(outcome.error ?? '')) {
+      if (isUnsupported(outcome)) {
         onUnsupported(node, `replies with code 10 (not supported) to ${f}: does it implement ${workload}?`);
         return false;
       }

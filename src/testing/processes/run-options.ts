@@ -35,7 +35,9 @@ export type RunOptions = Pick<ClusterOptions, 'program' | 'nodes' | 'initTimeout
   /** The error of each node's wall clock, in milliseconds; 0 for nodes that are not named. */
   readonly clockOffsetsMs: { readonly [node: string]: number };
   readonly seed: number;
-  /** After the last fault, every node must reply within this time. */
+  /** For a program. A user's protocol declares this itself. */
+  readonly mayIgnoreRequests?: boolean;
+  /** The time for a reply on a calm network, and the time to recover from the faults. */
   readonly recoveryTimeoutMs: number;
 };
 

@@ -13,7 +13,7 @@ import { FaultScheduler } from '../faults/scheduler.ts';
 import type { Circumstances } from '../histories/index.ts';
 import type { RunSource } from '../report/source.ts';
 import { Recovery } from '../simulator/recovery.ts';
-import { clientTimeoutMs, describeNoSuccess, successesIn } from '../workloads/maelstrom.ts';
+import { clientTimeoutMs } from '../workloads/maelstrom.ts';
 import { describeAway, FINAL_READS_MS, type Waiting } from '../workloads/progress.ts';
 import type { Recorder } from '../workloads/recorder.ts';
 import type { ReplyShapes } from '../workloads/replies.ts';
@@ -240,14 +240,8 @@ export class ProcessRun {
   }
 
   #requireSuccesses(): void {
-    const { workload } = this.options;
-    const { events } = this.recorder;
-    if (this.#host.monitor?.protocol.safetyOnly) return;
-    if (workload.eachKindMustSucceed) this.findings.requireEachKind(events);
-    // Maelstrom does not ask this of key-value stores, but `sim` asks it of every protocol.
-    const text = this.#host.monitor && describeNoSuccess(successesIn(workload, events));
-    if (text && this.findings.count === 0)
-      this.#note('no-success', this.members.join(' '), `ran, but ${text}`);
+    if (this.options.workload.eachKindMustSucceed && !this.#host.monitor?.protocol.safetyOnly)
+      this.findings.requireEachKind(this.recorder.events);
   }
 
   /** A correct node may also be in the middle of a line, so this is only a hint for missing replies. */
@@ -364,7 +358,9 @@ export class ProcessRun {
       faults: this.#faults!,
       prng: this.#prng.fork(),
       limitMs: recoveryTimeoutMs,
-      sendsProbes: rate > 0,
+      resumesLoad: rate > 0,
+      mayIgnoreRequests: monitor?.protocol.mayIgnoreRequests ?? this.options.mayIgnoreRequests ?? false,
+      mayLeaveOut: false,
       nowMs: this.#host.nowMs,
       countMessages: () => this.network.sent.total,
       // A node that has failed the final reads needs no second finding.

@@ -1,5 +1,5 @@
 import type { Prng } from '../../util/prng.ts';
-import type { Clients, Probe, Request, ScenarioStep, Workload } from '../workloads/workload.ts';
+import type { Clients, Request, ScenarioStep, UnaddressedCall, Workload } from '../workloads/workload.ts';
 
 /**
  * A request may depend on earlier replies, as with a token, an offset or a lock. Without them, it would be one that no
@@ -12,12 +12,11 @@ type Source = { readonly method: string; readonly args: readonly unknown[]; read
 /** How the workload has generated a call. `index` is its position in the result of the source. */
 export type Recipe = { readonly source: Source; readonly index: number };
 
-type Item = Probe | ScenarioStep;
+type Item = UnaddressedCall | ScenarioStep;
 
 const GENERATORS: readonly string[] = [
   'next',
   'single',
-  'listProbes',
   'finalCalls',
   'scenario',
 ] satisfies (keyof Clients)[];
@@ -26,7 +25,7 @@ const GENERATORS: readonly string[] = [
 export class CallGenerator {
   readonly recipes = new WeakMap<Request, Recipe>();
   readonly #results = new Map<Source, { readonly items: Item[]; readonly rest: Iterator<Item> }>();
-  #repeat: (source: Source) => Probe | Iterable<Item> = () => [];
+  #repeat: (source: Source) => UnaddressedCall | Iterable<Item> = () => [];
 
   /** The same workload, whose clients note their recipes here. */
   watch(workload: Workload): Workload {
@@ -44,7 +43,7 @@ export class CallGenerator {
   }
 
   /** The call that a recipe gives now; null if there is none at its position. */
-  generate({ source, index }: Recipe): Probe | null {
+  generate({ source, index }: Recipe): UnaddressedCall | null {
     if (!this.#results.has(source)) {
       const result = this.#repeat(source);
       if ('request' in result) return result;
@@ -64,7 +63,7 @@ export class CallGenerator {
         if (!GENERATORS.includes(method)) return member.bind(clients);
         return (...args: unknown[]) => {
           const source = { method, args, prngState: prng.state };
-          const result: Probe | Iterable<Item> = member.apply(clients, args);
+          const result: UnaddressedCall | Iterable<Item> = member.apply(clients, args);
           if ('request' in result) return this.#note(result, { source, index: 0 });
           return Array.isArray(result) ? [...this.#noteAll(result, source)] : this.#noteAll(result, source);
         };
@@ -80,7 +79,7 @@ export class CallGenerator {
     }
   }
 
-  #note<Call extends Probe | null>(call: Call, recipe: Recipe): Call {
+  #note<Call extends UnaddressedCall | null>(call: Call, recipe: Recipe): Call {
     if (call !== null) this.recipes.set(call.request, recipe);
     return call;
   }

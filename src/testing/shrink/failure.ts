@@ -3,33 +3,30 @@ import type { Diagnosis } from '../../trace/format.ts';
 import { roundTime } from '../../trace/tracer.ts';
 import { formatSeconds } from '../../util/format.ts';
 import { describeOperation } from '../histories/explanation.ts';
-import type { Contradiction } from '../histories/index.ts';
-import { operations, type RecordedOperation } from '../histories/operations.ts';
+import type { Contradiction, HistoryEvent } from '../histories/index.ts';
+import type { RecordedOperation } from '../histories/operations.ts';
 import { originOf } from '../histories/problems.ts';
 import { simulatedNodes } from '../simulator/options.ts';
 import type { RunResult, SimulatedRun } from '../simulator/run.ts';
 import { type Row, stepText } from '../steps/print.ts';
-import { hasFinalReads, headlineText, type Workload } from '../workloads/workload.ts';
+import { hasFinalReads, type Workload } from '../workloads/workload.ts';
 
 /** What a failed run has violated. */
 
 const MAX_OPERATIONS = 12;
 
 /** Whether the failure is a finding about the whole run, and not an error that has ended it. */
-export function isFromHistory({ failure, judgements }: RunResult): boolean {
-  return judgements.some((one) => one.status === 'violated' && headlineText(one.finding) === failure);
+export function isFromHistory({ cause }: RunResult): boolean {
+  return cause?.kind === 'anomaly';
 }
 
 /** Equal for two runs that violate the same property, whichever nodes and values they name; null for a run that passes. */
-export function kindOfFailure(result: RunResult): string | null {
-  const { failure, verdict } = result;
-  if (failure === null) return null;
-  const type = isFromHistory(result) ? verdict.anomalies[0]?.type : undefined;
+export function kindOfFailure({ cause }: RunResult): string | null {
+  if (cause === null) return null;
+  if (cause.kind === 'missing-reply') return `${cause.kind} ${cause.call.request.type}`;
   // The checker of echo reports a missing reply itself, but only in a run without faults.
-  if (type === 'missing-echo' || failure.includes('never replied to the "echo"')) return 'missing-echo';
-  if (type !== undefined && type !== 'property') return type;
-  const property = /^(?:[A-Z ]+: )?(".*?") (?:does not hold|did not stay|never happened)/.exec(failure)?.[1];
-  return property ?? failure.replace(/(\. |, while |[{[]).*/s, '').replace(/[nc]?\d[\d.,]* ?/g, '');
+  if (cause.kind === 'anomaly' && cause.type === 'missing-echo') return 'missing-reply echo';
+  return Object.values(cause).join(' ');
 }
 
 /** When the history had all operations that show the failure; infinite if it is not a failure of the history. */
@@ -47,14 +44,10 @@ export function findFailedMs({ workload, schedule }: SimulatedRun<object>, resul
   return Math.min(findEvidentMs(result, workload), schedule.nowMs);
 }
 
-/** The request that a failure names as never answered, if it was made by this time. */
-export function findForgotten({ failure, history }: RunResult, byMs: number): RecordedOperation | undefined {
-  return operations(history, false).findLast(
-    ({ invocation: { f, client, timeMs }, completion }) =>
-      timeMs <= byMs &&
-      completion?.error === 'no reply' &&
-      failure?.includes(`never replied to the "${f}" of ${client},`),
-  );
+/** The invocation of the request that never got its reply, if that is the failure. */
+export function findForgotten({ cause, history }: RunResult): HistoryEvent | undefined {
+  if (cause?.kind !== 'missing-reply') return undefined;
+  return history.findLast(({ type, client }) => type === 'invoke' && client === cause.call.client);
 }
 
 /** The violated rule and how it was violated, with the nodes, the steps and the operations involved. */

@@ -9,10 +9,9 @@ import type { SimulatedRun } from '../simulator/run.ts';
 import { createRun } from '../simulator/task.ts';
 import { fitSentence, formatSection, type Row } from '../steps/print.ts';
 import { countSteps, describeRun } from './describe.ts';
-import { createDiagnosis, findEvidentMs, findForgotten } from './failure.ts';
+import { createDiagnosis, findEvidentMs } from './failure.ts';
 import { RecordedRun } from './recorded-run.ts';
 import { Replay } from './replay.ts';
-import { EPSILON_MS } from './script.ts';
 import { Shrinker, underFaults } from './shrinker.ts';
 
 /** A failed run, for the terminal, the report and the viewer. */
@@ -69,12 +68,8 @@ export function shrinkFailure(
     best === null
       ? new RecordedRun(protocol, options, records)
       : new Replay(best.setup, best.script, records);
-  // What follows the timeout of a forgotten request only confirms that no reply comes.
-  const timeoutMs = findForgotten(result, run.healedMs)?.completion?.timeMs ?? 0;
-  const shown = timeoutMs > run.healedMs ? create(null) : run;
-  if (shown !== run) withoutConsole(() => shown.advance(timeoutMs - EPSILON_MS));
-  const { rows, states, notes } = describeRun(shown, untilMs);
-  const diagnosis = createDiagnosis(result, rows, Math.min(untilMs, shown.schedule.nowMs));
+  const { rows, states, notes } = describeRun(run, untilMs);
+  const diagnosis = createDiagnosis(result, rows, Math.min(untilMs, run.schedule.nowMs));
   const steps = rows.filter((row) => 'node' in row).length;
   const size = `shrunk from ${counted(countSteps(original.log), 'step')}`;
   const remark = best === null ? 'not shrunk' : isExhausted ? `${size}; fewer may suffice` : size;

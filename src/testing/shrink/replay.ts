@@ -10,6 +10,7 @@ import { kill, killed, killForGood } from '../faults/kill.ts';
 import { late } from '../faults/messages.ts';
 import type { Transit } from '../simulator/network.ts';
 import { type Phase, until } from '../simulator/run.ts';
+import type { Failure } from '../workloads/failure.ts';
 import { nextRequest, toScriptedReply } from '../workloads/requests.ts';
 import { RecordedRun } from './recorded-run.ts';
 import type { Rules } from './rules.ts';
@@ -89,7 +90,7 @@ export class Replay extends RecordedRun {
   }
 
   /** The original run has been tested for determinism. */
-  protected override findRootCause(failure: string | null): string | null {
+  protected override findRootCause(failure: Failure | null): Failure | null {
     return failure;
   }
 
@@ -311,7 +312,7 @@ export class Replay extends RecordedRun {
 
   #call({ actor, label, ofWorkload }: Entry & { type: 'call' }): void {
     const { clients } = this;
-    if (clients.listOpen().some(({ client }) => client === actor)) return;
+    if (clients.charts.get(actor)?.open) return;
     if (clients.timeouts.has(actor)) {
       // To the nodes, a client that gives up early looks like one whose timeout has passed while they were slow.
       if (Number.isFinite(this.#setup.rules.maxDelayMs)) return;
@@ -322,7 +323,8 @@ export class Replay extends RecordedRun {
     const { client, call, recipe } = ofWorkload;
     if (this.workload.script !== undefined && !clients.drawn.continues?.(client)) return;
     const fresh = recipe === undefined ? call : this.generator.generate(recipe);
-    if (fresh !== null) clients.perform(label, client, { ...fresh, node: call.node });
+    if (fresh !== null)
+      clients.perform(label, client, { ...fresh, node: call.node, timeoutMs: call.timeoutMs });
   }
 
   #sendExtra(label: string): void {

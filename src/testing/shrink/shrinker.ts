@@ -29,10 +29,12 @@ export class Shrinker implements Search {
   replays = 0;
   readonly tickMs: number;
   /** Each replay must fail like this one. */
-  #result: RunResult;
+  readonly #result: RunResult;
   readonly #onProgress: (shrinker: Shrinker) => void;
   #setup: ReplaySetup;
   #work = 0;
+  /** Whether a replay must lose the reply to a request of the script, and not to one of the bursts after it. */
+  #needsOwnMiss = false;
 
   constructor(original: RecordedRun, result: RunResult, onProgress: (shrinker: Shrinker) => void) {
     this.#setup = { original, rules: rulesOf(original), recovers: false };
@@ -55,28 +57,23 @@ export class Shrinker implements Search {
   run(): void {
     if (!this.#setup.original.isComplete || !this.#reproduce()) return;
     new Minimizer(this).run();
-    if (this.#setup.recovers && this.#adoptProbes()) new Minimizer(this).run();
+    if (this.#setup.recovers && this.#adoptBursts()) new Minimizer(this).run();
   }
 
   /**
    * The requests of a recovery cannot be removed. So if one of them gets no reply, the script takes over those up to it.
    * @returns whether the run then fails because of the script's own request
    */
-  #adoptProbes(): boolean {
+  #adoptBursts(): boolean {
     const { run, result } = this.best!;
-    const missed = result.history.find(
-      ({ f, error, timeMs }) =>
-        timeMs > run.healedMs && error === 'no reply' && result.failure!.includes(`"${f}"`),
-    );
-    if (missed === undefined || this.isExhausted || findForgotten(result, run.healedMs)) return false;
-    const script = toScript(
-      run,
-      run.log.filter(({ timeMs }) => timeMs < missed.timeMs),
-    );
+    const missed = findForgotten(result);
+    if (missed === undefined || missed.timeMs <= run.healedMs || this.isExhausted) return false;
+    // The pause that has found the miss begins after the last call.
+    const script = toScript(run, run.log.slice(0, run.log.findLastIndex(({ type }) => type === 'call') + 1));
     const replay = new Replay(this.#setup, script);
     const replayed = replay.run();
-    if (findForgotten(replayed, replay.healedMs)?.f !== missed.f) return false;
-    this.#result = replayed;
+    if (kindOfFailure(replayed) !== kindOfFailure(result) || !hasOwnMiss(replay, replayed)) return false;
+    this.#needsOwnMiss = true;
     this.script = toScript(replay, underFaults(replay.log));
     this.best = { run: replay, result: replayed, setup: this.#setup, script };
     return true;
@@ -90,6 +87,7 @@ export class Shrinker implements Search {
     this.#work += run.eventCount + WORK_PER_NODE * run.options.nodes;
     this.#onProgress(this);
     if (!run.isComplete || kindOfFailure(result) !== kindOfFailure(this.#result)) return false;
+    if (this.#needsOwnMiss && !hasOwnMiss(run, result)) return false;
     // The checker of a history also rejects a correct protocol once its "assuming" is false.
     if (run.hasLeftAssumption && !(this.best?.run ?? this.#setup.original).hasLeftAssumption) return false;
     // The script of the new run lacks the entries that were skipped, and has the steps that the rules have required.
@@ -116,14 +114,12 @@ export class Shrinker implements Search {
     if (attempt(evident) || (evident.length < log.length && attempt(log))) return true;
     this.#setup = { ...this.#setup, recovers: true };
     const script = toScript(original, underFaults(original.log), true);
-    if (this.attempt(script.filter(({ type }) => type === 'start')) || this.attempt(script)) return true;
-    // The delays of a replay never end, so a client's next request would excuse the missing reply.
-    const forgotten = findForgotten(this.#result, original.healedMs)?.invocation;
-    if (forgotten === undefined) return false;
-    const isLater = ({ actor, events }: Entry) =>
-      actor === forgotten.client && events[0]!.timeMs > forgotten.timeMs;
-    return this.attempt(script.filter((entry) => !isLater(entry)));
+    return this.attempt(script.filter(({ type }) => type === 'start')) || this.attempt(script);
   }
+}
+
+function hasOwnMiss({ healedMs }: Replay, result: RunResult): boolean {
+  return (findForgotten(result)?.timeMs ?? Number.POSITIVE_INFINITY) <= healedMs;
 }
 
 /** The events before the recovery. */

@@ -2,6 +2,7 @@ import { isQuorum, isVoter } from '../../../machines/raft/membership.ts';
 import type { Membership } from '../../../machines/raft/types.ts';
 import { formatSeconds } from '../../util/format.ts';
 import type { Links } from '../faults/links.ts';
+import { RunFailure } from '../workloads/failure.ts';
 import type { SimulatedHost } from './host.ts';
 import type { Schedule } from './schedule.ts';
 
@@ -47,8 +48,12 @@ export function availabilityLimitMs(maxDelayMs: number): number {
 }
 
 /** A healthy majority did not serve its clients. The message says which one, and since when. */
-export class Unavailable extends Error {
+export class Unavailable extends RunFailure {
   override readonly name = 'Unavailable';
+
+  constructor(text: string) {
+    super(text, { kind: 'unavailable' });
+  }
 }
 
 /**

@@ -1,8 +1,7 @@
 import type { Mode } from '../../../machines/conflict-store/operations.ts';
 import { counted, formatNumber } from '../../util/format.ts';
-import { describeNoSuccess, mergeSuccesses, type Successes } from '../workloads/maelstrom.ts';
 import { mergeCoverage } from '../workloads/transition-coverage.ts';
-import { Campaign, type Conclusion, conclude, listGaps, violated } from '../workloads/verdict.ts';
+import { Campaign, type Conclusion, conclude, listGaps } from '../workloads/verdict.ts';
 import type { SimulationOptions } from './options.ts';
 import type { RunOutcome, WriteCounts } from './task.ts';
 
@@ -13,7 +12,6 @@ export class SimulatedCampaign {
   readonly #writes = new Map<Mode, WriteCounts>();
   #runs = 0;
   #virtualSeconds = 0;
-  #successes: Successes = {};
   #unseen: RunOutcome['unseen'];
   #transitions: RunOutcome['transitions'];
   #last: readonly [SimulationOptions, RunOutcome] | null = null;
@@ -25,7 +23,6 @@ export class SimulatedCampaign {
     this.#judgements.add(outcome.judgements);
     this.#unseen = outcome.unseen?.filter((one) => this.#unseen?.includes(one) ?? true) ?? this.#unseen;
     this.#transitions = mergeCoverage(this.#transitions, outcome.transitions);
-    this.#successes = mergeSuccesses(this.#successes, outcome.successes);
     if (outcome.writes === null) return;
     const { acknowledged = 0, lost = 0 } = this.#writes.get(options.mode) ?? {};
     this.#writes.set(options.mode, {
@@ -38,11 +35,6 @@ export class SimulatedCampaign {
   conclude(): Conclusion & { readonly notes: readonly string[] } {
     const [{ seed, protocol }, { assumptions, judgements }] = this.#last!;
     const notes = assumptions === undefined ? [] : [`Assumptions: ${assumptions}.`];
-    const noSuccess = describeNoSuccess(this.#successes);
-    if (noSuccess !== null && !protocol?.safetyOnly && this.#runs > 1) {
-      const failure = `${noSuccess} in ${this.#runs} runs; try fewer faults, or a longer --time-limit`;
-      return { ...conclude([violated('each kind of operation succeeds', failure)]), notes };
-    }
     const gaps = listGaps({ transitions: this.#transitions, unseen: this.#unseen });
     const conclusion = this.#judgements.conclude(`seeds ${(seed - this.#runs + 1) >>> 0} to ${seed}`, gaps);
     notes.push(`Simulated ${formatNumber(this.#virtualSeconds)} virtual seconds.`);

@@ -168,6 +168,10 @@ export class Clients extends ClientDriver {
     super.perform(label, client, call, onOutcome, recorder);
   }
 
+  protected timeOut(name: string): void {
+    this.timeouts.get(name)?.();
+  }
+
   protected after(delayMs: number, run: () => void): void {
     this.#schedule.after(delayMs, run);
   }

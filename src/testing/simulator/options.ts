@@ -87,10 +87,7 @@ export type SimulatedProtocol = Assumptions & {
   readonly mode?: Mode;
   /** Whether `--workload` has replaced the module's own. */
   readonly isWorkloadReplaced?: boolean;
-  readonly safetyOnly?: boolean;
   readonly hasClientChart?: boolean;
-  /** Whether no node's chart has an `after`. */
-  readonly lacksTimeouts?: boolean;
   readonly nodes: number;
 };
 
@@ -324,7 +321,7 @@ function listTurns({ workload, roles, hasClientChart }: SimulatedProtocol): read
 /** The share of its other faults that a run with triggered faults keeps. Wrong clocks hinder none, so they all stay. */
 const SHARE_BESIDE_TRIGGERED = 0.15;
 
-/** If nothing retries, any lost message can explain a missing reply. So one of this many runs then has no faults. */
+/** After faults, a missing reply counts only if it happens again. So one of this many runs has no faults. */
 const FAULT_FREE_INTERVAL = 10;
 /** With so many operations per second, a node often has several open requests. */
 const OVERLAPPING_RATE = 40;
@@ -361,10 +358,12 @@ export function drawProtocolOptions(
     }),
     nemesis: readNemesis(faults.join() || 'none'),
   };
-  const neverRetries = protocol.workload !== null && protocol.lacksTimeouts && !protocol.hasClientChart;
-  if (neverRetries && (seed + 1) % FAULT_FREE_INTERVAL === 0) {
+  if ((seed + 1) % FAULT_FREE_INTERVAL === 0) {
     // The history of a user's model, such as a queue, takes too long to check if many operations overlap.
-    const load = protocol.workload === 'model' ? options : fitToFailovers(options, [], prng);
+    const load =
+      protocol.workload === 'model' || protocol.workload === null
+        ? options
+        : fitToFailovers(options, [], prng);
     return { ...load, opsPerSecond: OVERLAPPING_RATE, nemesis: [] };
   }
   const hasRoles = protocol.roles[0]!.name !== null;

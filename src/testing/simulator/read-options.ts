@@ -1,4 +1,3 @@
-import type { AnyStateNode } from 'xstate';
 import { MODES } from '../../../machines/conflict-store/operations.ts';
 import { hasLog, isKeyValue, WORKLOADS } from '../../../machines/workloads.ts';
 import type { ProtocolDefinition } from '../../maelstrom/protocol/definition.ts';
@@ -115,21 +114,15 @@ function readLatency({ latency, 'latency-dist': kind, ...others }: Given): Fixed
 
 /** The parts of a protocol from which a seed draws its options. */
 export function summarizeProtocol(protocol: ProtocolDefinition): SimulatedProtocol {
-  const { workload, network, roles, safetyOnly } = protocol;
+  const { workload, network, roles } = protocol;
   return {
     workload: typeof workload === 'object' && workload !== null ? 'model' : workload,
     network,
     roles: roles.map(({ name, count, failures }) => ({ name, count, failures })),
-    ...(safetyOnly && { safetyOnly }),
     ...(protocol.client !== null && { hasClientChart: true }),
-    ...(!roles.some(({ node }) => hasTimeout(node.root)) && { lacksTimeouts: true }),
     mode: defaultModeOf(protocol),
     nodes: countNodes(protocol),
   };
-}
-
-function hasTimeout({ after, states }: AnyStateNode): boolean {
-  return after.length > 0 || Object.values(states).some(hasTimeout);
 }
 
 function refuseOthers(name: string, only: readonly string[], workload: string | undefined): void {

@@ -1,7 +1,7 @@
 import type { Prng } from '../../util/prng.ts';
-import { crashesNode } from '../faults/grammar.ts';
 import { listOutages, mayReturn, Outage } from '../faults/outage.ts';
 import type { FaultScheduler } from '../faults/scheduler.ts';
+import { type CalmCluster, CalmLoad, type Script } from '../workloads/calm-load.ts';
 import type { ClientDriver } from '../workloads/client-driver.ts';
 import {
   describeAway,
@@ -9,8 +9,6 @@ import {
   findWaiver,
   NOTHING_TO_TOLERATE,
   outsideAssumption,
-  type ProbedCluster,
-  ProgressCheck,
   type ProgressRule,
   RECOVERY_RULE,
   type Stall,
@@ -18,19 +16,22 @@ import {
   type Waiting,
 } from '../workloads/progress.ts';
 import type { Recorder } from '../workloads/recorder.ts';
-import { listSuperseded } from '../workloads/unanswered.ts';
 import { excuseStopped, isLiveness } from '../workloads/user-protocol.ts';
 import { held, type Judgement, unjudged } from '../workloads/verdict.ts';
-import { type Call, type Headline, hasFinalReads, type Probe, type Settings } from '../workloads/workload.ts';
+import { type Headline, hasFinalReads, type Settings } from '../workloads/workload.ts';
 import type { PropertyMonitor } from './property-monitor.ts';
 
 /** The time after which the final reads are first tried during an outage. */
 const FIRST_LOOK_MS = 1000;
-/** On reliable links, these faults lose nothing. Nodes without timers cannot tell them from a slow network. */
-const DELAYS = ['pause', 'partition', 'isolate', 'bridge', 'reorder', 'late', 'clock-skew'];
+/** Bursts of 300 ms. Most ticks are quiet, so that a node also meets a single request, and a batch that is not full. */
+const BURSTS = { count: 3, ticks: 15, shares: [0, 0, 0.1, 0.1, 0.5] };
+const MIN_CLIENTS = 3;
 
 /** What `Recovery` needs of a run of `sim` or `test` whose faults have ended. */
-export type RecoveringRun = Pick<ProbedCluster, 'workload' | 'limitMs' | 'nowMs'> & {
+export type RecoveringRun = Pick<
+  CalmCluster,
+  'workload' | 'limitMs' | 'mayIgnoreRequests' | 'mayLeaveOut' | 'nowMs'
+> & {
   readonly clients: ClientDriver;
   /** Absent if the nodes are not those of a user's protocol. */
   readonly monitor: PropertyMonitor | undefined;
@@ -42,8 +43,8 @@ export type RecoveringRun = Pick<ProbedCluster, 'workload' | 'limitMs' | 'nowMs'
   readonly settings: Settings | undefined;
   readonly faults: FaultScheduler;
   readonly prng: Prng;
-  /** Whether the check may send requests of its own. */
-  readonly sendsProbes: boolean;
+  /** Whether the load may go on after the faults. */
+  readonly resumesLoad: boolean;
   /** The number of messages between nodes so far. */
   countMessages(): number;
   isAbandoned(): boolean;
@@ -61,7 +62,7 @@ export type RecoveringRun = Pick<ProbedCluster, 'workload' | 'limitMs' | 'nowMs'
   onStall(stall: Stall): void;
 };
 
-/** The end of a run of `sim` or `test`: it applies the definition in workloads/progress.ts, with and without an outage. */
+/** The end of a run of `sim` or `test`: it applies the rule of progress, with and without an outage. */
 export class Recovery {
   /** The time until the cluster served again with all its nodes; null if it has not. */
   recoveryMs: number | null = null;
@@ -69,6 +70,8 @@ export class Recovery {
   messages: number | null = null;
   readonly #run: RecoveringRun;
   readonly #judgements = new Map<ProgressRule, Judgement>();
+  /** What the protocol does not claim, as the calm load has shown. */
+  readonly #waivers: Judgement[] = [];
   #recorder: Recorder;
   #outage: Outage | null = null;
   #away: readonly string[];
@@ -85,7 +88,7 @@ export class Recovery {
   }
 
   get judgements(): Judgement[] {
-    return [...this.#judgements.values()];
+    return [...this.#judgements.values(), ...this.#waivers];
   }
 
   /** Call it for each client chart that starts. */
@@ -113,8 +116,8 @@ export class Recovery {
   }
 
   #listRules(): ProgressRule[] {
-    const { monitor, workload, nodes, sendsProbes } = this.#run;
-    if (!sendsProbes) return [];
+    const { monitor, workload, nodes, resumesLoad } = this.#run;
+    if (!resumesLoad) return [];
     if (monitor === undefined) return [RECOVERY_RULE];
     if (workload.script === undefined || monitor.protocol.safetyOnly) return [RECOVERY_RULE, TOLERANCE_RULE];
     return findWaiver(TOLERANCE_RULE, monitor.protocol, nodes) === null ? [TOLERANCE_RULE] : [];
@@ -130,23 +133,20 @@ export class Recovery {
     const beganMs = run.nowMs();
     yield* run.drain();
     let calmMs = run.nowMs();
-    if (
-      workload.script === undefined &&
-      !(monitor && findWaiver(RECOVERY_RULE, monitor.protocol, run.nodes, run.stopped))
-    ) {
-      const stall = yield* new ProgressCheck(this.#describe([])).awaitOperations();
-      if (stall !== null) return this.#stall(stall);
-    } else
+    const isWaived = monitor && findWaiver(RECOVERY_RULE, monitor.protocol, run.nodes, run.stopped);
+    const { drawn } = run.clients;
+    const scenario: Script = (client) => drawn.scenario?.(client) ?? [];
+    if (workload.script !== undefined || isWaived)
       yield {
         ms: workload.script ? run.limitMs : FINAL_READS_MS,
-        isDone: () => run.clients.listOpen().length === 0,
+        isDone: () => !run.clients.listOpen().some(({ client }) => run.clients.charts.has(client)),
       };
-    if (hasFinalReads(workload) && this.#isDue(RECOVERY_RULE)) {
-      // The final reads observe its effects.
-      const startMs = run.nowMs();
-      const stall = yield* new ProgressCheck(this.#describe([])).playScenario();
+    else {
+      // The final reads observe the effects of the open operations, and of the scenario.
+      const isScenarioDue = hasFinalReads(workload) && this.#isDue(RECOVERY_RULE);
+      const stall = yield* this.#createLoad().prepare(isScenarioDue ? scenario : undefined);
       if (stall !== null) return this.#stall(stall);
-      calmMs += run.nowMs() - startMs;
+      calmMs = run.nowMs();
     }
     yield* run.watchGoals();
     yield* run.settle(calmMs);
@@ -158,12 +158,17 @@ export class Recovery {
       this.messages = run.countMessages();
       this.#recorder = run.clients.recorder.copy(({ f }) => f !== 'final_read' && f !== 'final_poll');
     }
-    const reads = hasRead || hasFinalReads(workload) ? [] : this.#listFinalReads();
-    const probes = reads.map((read) => ({
-      ...read,
-      variant: `of key ${JSON.stringify(read.operation.key)}`,
-    }));
-    if (this.#isDue(RECOVERY_RULE)) yield* this.#judge(RECOVERY_RULE, probes);
+    // If no node has served all final reads, as with shards, some node must serve each of them.
+    const reads = hasRead ? [] : [...drawn.finalCalls(run.nodes[0]!)];
+    function* script(client: number) {
+      yield* reads.map((read) => () => ({
+        ...read,
+        variant: `of key ${JSON.stringify(read.operation.key)}`,
+      }));
+      yield* scenario(client);
+    }
+    if (this.#isDue(RECOVERY_RULE))
+      yield* this.#judge(RECOVERY_RULE, hasFinalReads(workload) ? undefined : script);
     if (!this.#hasStalled) this.recoveryMs = run.nowMs() - beganMs;
   }
 
@@ -188,7 +193,7 @@ export class Recovery {
     this.#outage = new Outage(run.faults, monitor.protocol, run.nodes, leaving, { prng: run.prng, isFinal });
     yield* run.drain();
     if (run.workload.script !== undefined) this.#judgements.set(TOLERANCE_RULE, yield* this.#judgeGoals());
-    else yield* this.#judge(TOLERANCE_RULE, []);
+    else yield* this.#judge(TOLERANCE_RULE);
     if (hasFinalReads(run.workload) && !this.#hasStalled && !monitor.hasLeft)
       yield* this.#requireConvergence();
     if (isFinal || this.#hasStalled || monitor.violation !== null) return;
@@ -223,15 +228,16 @@ export class Recovery {
     this.#stall({
       nodes: servers,
       problem: `did not converge${describeAway(this.#away)}: ${violation!.text}`,
+      cause: { kind: 'diverged' },
     });
   }
 
-  *#judge(rule: ProgressRule, extraProbes: readonly Probe[]): Waiting<void> {
-    const isScenarioDue = rule === RECOVERY_RULE && !hasFinalReads(this.#run.workload);
-    const check = new ProgressCheck(this.#describe(extraProbes));
-    const result = yield* check.judge(rule, isScenarioDue ? 'always' : 'after a missing reply');
-    if ('problem' in result) this.#stall(result);
-    else if (!this.#run.isAbandoned()) this.#judgements.set(rule, result);
+  *#judge(rule: ProgressRule, script?: Script): Waiting<void> {
+    const result = yield* this.#createLoad().judge(rule, script);
+    if ('problem' in result) return this.#stall(result);
+    if (this.#run.isAbandoned()) return;
+    this.#judgements.set(rule, result[0]!);
+    this.#waivers.push(...result.slice(1));
   }
 
   #stall(stall: Stall): void {
@@ -239,64 +245,33 @@ export class Recovery {
     this.#run.onStall(stall);
   }
 
-  #listFinalReads(): Call[] {
-    return [...this.#run.clients.drawn.finalCalls(this.#run.nodes[0]!)];
-  }
-
   #listServers(): string[] {
     return this.#run.servers.filter((name) => !this.#away.includes(name));
   }
 
-  #describe(extraProbes: readonly Probe[]): ProbedCluster {
+  #createLoad(): CalmLoad {
     const run = this.#run;
     const recorder = this.#recorder;
-    const { monitor, workload, clients } = run;
-    const findLastFault = (matches: (fault: string) => boolean) =>
-      recorder.events.findLast(({ process, f }) => process === 'nemesis' && matches(f.replace(/-end$/, '')))
-        ?.index ?? -1;
-    const lastFault = findLastFault((fault) => fault !== 'request');
-    const lastLoss = findLastFault(losesRepliesOfOneNode);
-    const hasOnlyDelays =
-      monitor?.protocol.network.lossy === false &&
-      run.faults.bands.every(({ fault }) => DELAYS.includes(fault));
-    const superseded = hasOnlyDelays ? listSuperseded(recorder.events, run.faults.bands) : [];
-    const isAfterFaults = (index: number) => {
-      if (run.countMessages() === 0) return index > lastLoss;
-      if (hasOnlyDelays && monitor?.hasNoTimers) return !superseded.includes(index);
-      // A cluster may still change its leader after the last fault, and so lose a reply.
-      return run.faults.bands.length === 0 || (run.nodes.length === 1 && index > lastFault);
-    };
-    return {
+    const { monitor, clients } = run;
+    const servers = this.#listServers();
+    const clientKind = monitor?.protocol.client ? 'chart' : 'default';
+    return new CalmLoad({
       ...run,
-      servers: this.#listServers(),
+      servers,
       away: this.#away,
-      extraProbes,
-      // A program may have died without exiting. The final reads would show that, but some workloads have none.
-      asksEveryNode: monitor === undefined && !hasFinalReads(workload) && this.#listFinalReads().length === 0,
+      hadFaults: run.faults.bands.length > 0 || this.#away.length > 0,
+      bursts: { ...BURSTS, clients: Math.max(MIN_CLIENTS, servers.length) },
+      clientKind: monitor === undefined ? 'program' : clientKind,
       isOver: () => run.isAbandoned() || monitor?.hasLeft === true,
-      clients: clients.drawn,
-      hasLateReply: (client) => clients.hasLateReply(client),
-      findChart: (client) => clients.charts.get(client),
       listIdle: () => clients.listIdle(),
-      listOpen: () => clients.listOpen(),
       reserveClient: () => clients.reserveClient(),
+      drawCall: (client) => clients.drawn.next(client),
       begin: (client, call) => clients.begin(client, call, recorder),
+      listOpen: () => clients.listOpen(),
+      giveUp: () => clients.giveUp(),
       history: () => recorder.events,
-      isUndisturbed: ({ index }) => isAfterFaults(index),
-      findQuietPeriod() {
-        // Maelstrom lets a program drop a request now and then.
-        if (monitor === undefined || monitor.protocol.client !== null) return null;
-        const cooperates = run.countMessages() > 0 && run.nodes.length > 1 && workload.needs !== 'one';
-        if (cooperates && !monitor.hasNoTimers) return null;
-        if (findLastFault((fault) => fault === 'client-loss') >= 0) return null;
-        // A request beside the workload may reconfigure the cluster.
-        const lastRequest = findLastFault((fault) => fault === 'request');
-        const events = recorder.events.filter(({ index }) => index > lastRequest && isAfterFaults(index));
-        // A wrong reply says more than a missing one.
-        if (!events.some(({ error }) => error === 'no reply') || findViolation(run)) return null;
-        return { events, servesAtOnce: false };
-      },
-    };
+      hasLateReply: (client) => clients.hasLateReply(client),
+    });
   }
 }
 
@@ -310,9 +285,4 @@ function findViolation(
   return workload
     .check(excuseStopped(workload, history, away), context)
     .headlines.find(({ kind }) => kind === 'bad');
-}
-
-/** Whether a fault can lose the reply of a node that sends no message to another one. */
-function losesRepliesOfOneNode(fault: string): boolean {
-  return crashesNode(fault) || fault === 'client-loss';
 }

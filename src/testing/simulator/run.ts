@@ -12,6 +12,7 @@ import type { FaultBand } from '../faults/fault.ts';
 import { hasCrashes } from '../faults/grammar.ts';
 import { type HistoryEvent, hasDefiniteResult } from '../histories/history.ts';
 import type { Leadership } from '../report/source.ts';
+import { causeOfError, type Failure, RunFailure } from '../workloads/failure.ts';
 import { WORKLOADS } from '../workloads/index.ts';
 import { survivalOf } from '../workloads/lww-kv.ts';
 import { clientTimeoutMs } from '../workloads/maelstrom.ts';
@@ -24,8 +25,7 @@ import {
   withConclusion,
 } from '../workloads/verdict.ts';
 import type { Call, Figure, HistoryVerdict, Reply, Workload } from '../workloads/workload.ts';
-import { headlineText } from '../workloads/workload.ts';
-import { Unavailable } from './availability.ts';
+import { hasFinalReads, headlineText } from '../workloads/workload.ts';
 import { Clients, type ClientsOptions, type EndedCall } from './clients.ts';
 import { type ClusterWatcher, SimulatedCluster } from './cluster.ts';
 import { GoodputChecker } from './goodput.ts';
@@ -59,9 +59,6 @@ export type OwnActors = Pick<HostEnvironment, 'createCore' | 'wireProtocol'> &
     readonly reference?: typeof ReferenceState;
   };
 
-/** Ends a run with this message as its failure. */
-export class RunFailure extends Error {}
-
 const NEVER = () => false;
 
 /** The period that ends at this virtual time in milliseconds, or earlier when `isDone` holds. */
@@ -91,7 +88,7 @@ export abstract class SimulatedRun<Stats extends object> implements ClusterWatch
   readonly #phases = this.phases();
   /** The current period; null when the run is over. */
   #period: RunPeriod | null = until(0);
-  #failure: string | null = null;
+  #failure: Failure | null = null;
   /** The node whose code has thrown. */
   #failedNode: string | null = null;
   readonly #moveRunner: MoveRunner;
@@ -224,7 +221,7 @@ export abstract class SimulatedRun<Stats extends object> implements ClusterWatch
     return this.network.sent.total;
   }
   /** Returns the failure to report, which may be one that makes the given verdict meaningless. */
-  protected findRootCause(failure: string | null): string | null {
+  protected findRootCause(failure: Failure | null): Failure | null {
     return failure;
   }
   protected onFault(): void {}
@@ -252,7 +249,7 @@ export abstract class SimulatedRun<Stats extends object> implements ClusterWatch
     this.#say(`${name} leads term ${term}`);
   }
 
-  #result(failed: string | null) {
+  #result(failed: Failure | null) {
     const history = this.clients.recorder.events;
     const trace = this.#trace;
     const { circumstances, bands } = this.cluster.faults;
@@ -267,7 +264,19 @@ export abstract class SimulatedRun<Stats extends object> implements ClusterWatch
     const broken = conclude(amended.judgements).headlines.filter(({ kind }) => kind === 'bad');
     // The history says more about a bug than a property does.
     const first = checked.headlines.find(({ kind }) => kind === 'bad') ?? broken[0];
-    const failure = this.findRootCause(failed ?? (first === undefined ? null : headlineText(first)));
+    const ofHistory: Failure | null =
+      first === undefined
+        ? null
+        : {
+            text: headlineText(first),
+            cause: { kind: 'anomaly', type: amended.verdict.anomalies[0]?.type ?? first.mark },
+          };
+    // A wrong reply says more than a missing one. But a stall may have come before the final reads.
+    const isStall = failed?.cause.kind === 'missing-reply' || failed?.cause.kind === 'unserved';
+    const isSecondary =
+      isStall && !hasFinalReads(this.workload) && checked.anomalies[0]?.type !== 'missing-echo';
+    const root = this.findRootCause(isSecondary ? (ofHistory ?? failed) : (failed ?? ofHistory));
+    const failure = root?.text ?? null;
     const isKnown = failure === null || broken.some((one) => headlineText(one) === failure);
     const judgements = [
       ...amended.judgements,
@@ -285,6 +294,8 @@ export abstract class SimulatedRun<Stats extends object> implements ClusterWatch
       options: this.options,
       /** What is wrong, in one line; null if no property is violated. */
       failure,
+      /** The same as data. */
+      cause: root?.cause ?? null,
       /** The verdict on the whole run, with the findings of the history's checker. */
       verdict,
       judgements,
@@ -345,12 +356,15 @@ export function workloadOf({ workload, mode }: SimulationOptions): Workload {
 }
 
 /** Why a simulation ended early: the invariant that does not hold, or an error in the program. */
-function failureOf(error: unknown, node: string | null): string {
-  if (error instanceof InvariantViolation)
-    return `an invariant does not hold: ${describeViolation(error, node)}`;
-  if (error instanceof Unavailable || error instanceof RunFailure) return error.message;
-  if (isUsageError(error)) return `${error.message}; ${error.hint}`;
-  return error instanceof Error ? `${error.name}: ${error.message}` : String(error);
+function failureOf(error: unknown, node: string | null): Failure {
+  if (error instanceof InvariantViolation) {
+    const text = `an invariant does not hold: ${describeViolation(error, node)}`;
+    return { text, cause: { kind: 'property', name: error.rule } };
+  }
+  if (error instanceof RunFailure) return { text: error.message, cause: error.cause };
+  const cause = causeOfError(error);
+  if (isUsageError(error)) return { text: `${error.message}; ${error.hint}`, cause };
+  return { text: error instanceof Error ? `${error.name}: ${error.message}` : String(error), cause };
 }
 
 /** The most characters for one value in the description of a violation. */

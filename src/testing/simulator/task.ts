@@ -6,7 +6,6 @@ import type { TraceSink } from '../../trace/format.ts';
 import { MessageLog } from '../../util/message-log.ts';
 import type { RunSource } from '../report/source.ts';
 import { survivalOf } from '../workloads/lww-kv.ts';
-import type { Successes } from '../workloads/maelstrom.ts';
 import type { TransitionCoverage } from '../workloads/transition-coverage.ts';
 import type { Judgement } from '../workloads/verdict.ts';
 import { ConflictStoreRun } from './conflict-store-run.ts';
@@ -36,7 +35,6 @@ export type RunOutcome = {
   /** These three are only for `--protocol`. */
   readonly transitions?: TransitionCoverage | undefined;
   readonly assumptions?: string | undefined;
-  readonly successes?: Successes | undefined;
   readonly hasDroppedLogs: boolean;
   readonly traceHash: string;
   readonly virtualSeconds: number;
@@ -107,7 +105,6 @@ export function runTask(
       unseen: verdict.details.unseen as RunOutcome['unseen'],
       transitions: verdict.details.transitions as RunOutcome['transitions'],
       assumptions: verdict.details.assumptions as RunOutcome['assumptions'],
-      successes: verdict.details.successes as RunOutcome['successes'],
       hasDroppedLogs: held.length > 0,
       traceHash,
       virtualSeconds: stats.virtualSeconds,

@@ -152,8 +152,8 @@ class ScriptedRun extends ProtocolRun {
     yield until(Number.POSITIVE_INFINITY, () => this.#isFinishing);
   }
 
-  /** Probes would write values that the test may have used, and a test need not let each kind of operation succeed. */
-  protected override get sendsProbes(): boolean {
+  /** A load would write values that the test may have used, and a test need not let each kind of operation succeed. */
+  protected override get resumesLoad(): boolean {
     return false;
   }
 

@@ -2,10 +2,9 @@ import type { AnyEventObject } from 'xstate';
 import type { ChartClient } from '../../maelstrom/protocol/chart-client.ts';
 import type { ScriptedRequest } from '../../maelstrom/protocol/definition.ts';
 import type { Prng } from '../../util/prng.ts';
-import type { OpenCall } from './progress.ts';
 import type { Recorder } from './recorder.ts';
 import { drawRequestTimes, nextRequest, toScriptedReply } from './requests.ts';
-import type { Call, CallOutcome, Clients, Reply, Request } from './workload.ts';
+import type { Call, CallOutcome, Clients, OpenCall, Reply, Request } from './workload.ts';
 
 /** How soon a client tries again to reach a node that is down. So its request is the first one to a restarted node. */
 export const RECONNECT_MS = 10;
@@ -42,8 +41,8 @@ export abstract class ClientDriver {
   readonly #addresses = new Map<string, string>();
   /** The process of each idle client in the history, by its label. */
   readonly #processes = new Map<string, number>();
-  /** The labels of the clients that wait for the outcome of an operation. */
-  readonly #busy = new Set<string>();
+  /** The operations whose outcomes the clients wait for, by their labels. */
+  readonly #busy = new Map<string, OpenCall>();
   #nextProcess = 0;
   #nextClient: number;
 
@@ -56,6 +55,8 @@ export abstract class ClientDriver {
 
   /** Whether a client has got a reply after its timeout. */
   abstract hasLateReply(name: string): boolean;
+  /** Ends the call of a client without a chart, as its timeout does. */
+  protected abstract timeOut(name: string): void;
   protected abstract after(delayMs: number, run: () => void): void;
   /** Gives a call to the client's chart, or else sends its request and waits for the reply until the timeout. */
   protected abstract exchange(name: string, call: Call, onReply: OnReply, isExtra: boolean): void;
@@ -143,7 +144,7 @@ export abstract class ClientDriver {
     this.#processes.delete(label);
     this.onCall?.(label, { client, call });
     recorder.began(process, call, name);
-    this.#busy.add(label);
+    this.#busy.set(label, { client: name, node: call.node, request: call.request });
     const beganMs = nowMs();
     const onReply: OnReply = (reply, node) => {
       this.#busy.delete(label);
@@ -166,8 +167,14 @@ export abstract class ClientDriver {
     return { name: this.addressOf(`c${client}`), outcome: () => outcome };
   }
 
-  /** The operations that client charts have not completed. */
+  /** Lets the clients without a chart stop waiting for their replies. */
+  giveUp(): void {
+    for (const { client } of [...this.#busy.values()]) this.timeOut(client);
+  }
+
+  /** The operations that have not ended. Only a client chart must also complete a request that is not the workload's. */
   listOpen(): OpenCall[] {
+    if (this.charts.size === 0) return [...this.#busy.values()];
     return [...this.charts].flatMap(([client, { open }]) => (open ? { client, ...open } : []));
   }
 

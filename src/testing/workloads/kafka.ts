@@ -17,10 +17,10 @@ import {
   type Clients,
   type ClientsOptions,
   draw,
-  type Probe,
   type ProtocolWorkload,
   type Reply,
   type ScenarioStep,
+  type UnaddressedCall,
 } from './workload.ts';
 
 const isEntry = (entry: unknown): boolean =>
@@ -130,14 +130,9 @@ class KafkaClients implements Clients {
     return listCall(node, keys);
   }
 
-  #send([number, msg] = this.#keys.write()): Probe {
+  #send([number, msg] = this.#keys.write()): UnaddressedCall {
     const key = String(number);
     return { operation: { f: 'send', key, value: msg }, request: { type: 'send', key, msg } };
-  }
-
-  /** The final calls have all other kinds. */
-  listProbes(): Probe[] {
-    return [this.#send()];
   }
 
   *scenario(): Iterable<ScenarioStep> {

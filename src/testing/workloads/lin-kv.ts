@@ -23,7 +23,6 @@ import {
   type Headline,
   type HistoryVerdict,
   type Mix,
-  type Probe,
   type ProtocolWorkload,
   type Reply,
   type RequestedOperation,
@@ -111,8 +110,6 @@ export class RegisterClients implements Clients {
   #casCount = 0;
   #nextKey = 0;
   #nextValue = 1;
-  /** How the store has responded to `cas` at best. */
-  #cas: 'not at all' | 'refused' | 'served' = 'not at all';
 
   constructor(options: ClientsOptions, mix: Mix) {
     const { prng, count, nodes, keys } = options;
@@ -136,8 +133,6 @@ export class RegisterClients implements Clients {
   ended(_client: number, { operation }: Call, reply: Reply): CallOutcome {
     const outcome = outcomeOf(operation, reply);
     const { f, key = null, value } = operation;
-    if (f === 'cas' && this.#cas !== 'served' && outcome.type !== 'info')
-      this.#cas = hasDefiniteResult(outcome) ? 'served' : 'refused';
     const used = this.#keys.find((one) => one.key === key);
     if (outcome.type === 'info' && used !== undefined) used.open += 1;
     if (outcome.type === 'ok') {
@@ -153,20 +148,9 @@ export class RegisterClients implements Clients {
     return { node, ...this.register(kind, 0) };
   }
 
-  /** A store may refuse every `cas` with a definite error, but one that has served it must go on. */
-  listProbes(): Probe[] {
-    return Object.keys(this.#mix)
-      .filter((kind) => kind !== 'cas' || this.#cas !== 'refused')
-      .map((kind) => this.probe(kind));
-  }
-
   scenario(_client: number): ScenarioStep[] {
     const key = this.reserveKey();
     return SCENARIO.map(([kind, variant, from]) => () => ({ ...this.register(kind, key, from), variant }));
-  }
-
-  protected probe(kind: string): Probe {
-    return this.register(kind, 0);
   }
 
   finalCalls(node: string): Call[] {

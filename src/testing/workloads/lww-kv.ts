@@ -26,7 +26,6 @@ import {
   type Headline,
   type HistoryVerdict,
   type Mix,
-  type Probe,
   type ProtocolWorkload,
   type Reply,
   type RequestedOperation,
@@ -119,7 +118,7 @@ class StoreClients implements Clients {
   readonly #options: ClientsOptions;
   readonly #mode: Mode;
   readonly #keys: number;
-  readonly #clients: readonly StoreClient[];
+  readonly #clients: StoreClient[];
   #writes = 0;
 
   constructor(options: ClientsOptions, mode: Mode) {
@@ -132,7 +131,8 @@ class StoreClients implements Clients {
 
   next(client: number): Call {
     const { prng, nodes, mix = MIX } = this.#options;
-    const own = this.#clients[client]!;
+    this.#clients[client] ??= { prng: prng.fork(), observations: new Map() };
+    const own = this.#clients[client];
     const key = prng.below(this.#keys);
     const f = draw(mix, own.prng);
     const saw = f === 'read' ? null : recall(own.observations.get(key) ?? [], own.prng);
@@ -147,10 +147,6 @@ class StoreClients implements Clients {
     if (observation !== null)
       observations?.set(key, [observation, ...(observations.get(key) ?? [])].slice(0, KEPT));
     return outcome;
-  }
-
-  listProbes(): Probe[] {
-    return Object.keys(MIX).map((kind) => this.single(kind, ''));
   }
 
   single(kind: string, node: string): Call {
@@ -225,11 +221,6 @@ class BasicClients implements Clients {
     if (this.#missing.size === 0) return [];
     const slot = this.#activeKeys.findIndex((key) => this.#latest.has(key));
     return ['write', 'write', 'read'].map((f) => () => this.#call(client, f, this.#activeKeys.at(slot)!, ''));
-  }
-
-  /** Each write has its own key, because the outcome of the one before it may be unknown. */
-  listProbes(client: number): Probe[] {
-    return Object.keys(BASIC_MIX).map((kind) => this.#call(client, kind, `probe${this.#writes}`, ''));
   }
 
   finalCalls(node: string): Call[] {

@@ -1,7 +1,7 @@
-import { isDefinite } from '../../../machines/error-codes.ts';
+import { ERROR, isDefinite } from '../../../machines/error-codes.ts';
 import { formatNumber } from '../../util/format.ts';
-import { inWords, UsageError } from '../../util/usage.ts';
-import { type CheckResult, type HistoryEvent, hasDefiniteResult, type Json } from '../histories/index.ts';
+import { UsageError } from '../../util/usage.ts';
+import type { CheckResult, HistoryEvent, Json } from '../histories/index.ts';
 import { canonicalJson } from '../histories/json.ts';
 import type { ReplyBody } from './replies.ts';
 import type {
@@ -34,31 +34,9 @@ export function clientTimeoutMs(
   return (hasCrashes ? undefined : timeoutMs) ?? Math.max(1000, 10 * meanLatencyMs);
 }
 
-/** For each kind of operation that clients have tried, whether one has succeeded. */
-export type Successes = { readonly [kind: string]: boolean };
-
-const TEMPORARILY_UNAVAILABLE = /^code 11\b/;
-
-/** A protocol's own requests need no reply, and a store may refuse every `cas` with a permanent error. */
-export function successesIn({ script }: Workload, history: readonly HistoryEvent[]): Successes {
-  const successes: { [kind: string]: boolean } = {};
-  for (const event of history) {
-    if (script !== undefined || event.process === 'nemesis') continue;
-    const kind = event.f.replace(/^final_/, '');
-    const isUnsupported = event.type === 'fail' && !TEMPORARILY_UNAVAILABLE.test(event.error ?? '');
-    successes[kind] ||= hasDefiniteResult(event) || (kind === 'cas' && isUnsupported);
-  }
-  return successes;
-}
-
-export function mergeSuccesses(a: Successes, b: Successes = {}): Successes {
-  return Object.fromEntries(Object.keys({ ...a, ...b }).map((kind) => [kind, Boolean(a[kind] || b[kind])]));
-}
-
-/** `no "write" or "cas" succeeded`; null if each kind did. */
-export function describeNoSuccess(successes: Successes): string | null {
-  const kinds = Object.keys(successes).filter((kind) => !successes[kind]);
-  return kinds.length === 0 ? null : `no ${inWords(kinds.map((kind) => `"${kind}"`))} succeeded`;
+/** Whether a node has replied with the error 10, "not supported". */
+export function isUnsupported({ error = '' }: CallOutcome): boolean {
+  return error.split(':')[0] === `code ${ERROR.notSupported}`;
 }
 
 /** As in Maelstrom, a client always uses the same node, unless the members change. */
@@ -123,7 +101,6 @@ export function updatingClients(
       return outcome;
     },
     scenario: () => missingSigns.map((sign) => () => update(sign)),
-    listProbes: () => Object.keys(mix).map((kind) => (kind === 'read' ? read(kind) : update())),
     finalCalls: (node) => [{ node, ...read('final_read') }],
   };
 }

@@ -27,6 +27,7 @@ import {
   type Doubt,
   type Headline,
   type HistoryVerdict,
+  type OpenCall,
   type ProtocolWorkload,
   type Request,
   type RequestedOperation,
@@ -45,13 +46,13 @@ type ModelState = {
 };
 
 type ModelStep = { readonly state: ModelState; readonly result: Result };
+type Item = WorkloadOptions['operations'][number];
 type Invocation = Pick<HistoryEvent, 'f' | 'value' | 'client'>;
 
 /** The name of the model's only node, which errors in its chart begin with. */
 const MODEL = 'the model';
-/** How often `listProbes` calls a function of `operations` that draws random numbers. */
+/** How often `listOperationTypes` calls each function of `operations`, which may draw random numbers. */
 const RANDOM_DRAWS = 16;
-const SCENARIO_STEPS = 12;
 const LONGEST_STATE = 160;
 
 /** The verdict of a workload that leaves the replies to the protocol's properties. */
@@ -82,92 +83,69 @@ export function createModelWorkload(
     clients: (clientsOptions) => createClients(options, clientsOptions),
     toOperations: ({ request }) => (hasTransitionFor(types, request.type) ? [toOperation(request)] : []),
     check: () => UNCHECKED,
-    mustWait: () => false,
   };
-  if (model === undefined) return withoutModel;
+  if (model === undefined) return { ...withoutModel, refusalsServe: true };
   return {
     ...withoutModel,
     name: model.id === '(machine)' ? 'of the model' : model.id,
     rule: 'the replies are linearizable',
     check: (history, context) => withoutConsole(() => judge(protocol, model, history, context)),
     mustWait(calls, history, mayTakeEffect) {
-      const waiting = calls.map(({ client, request }) => ({ ...toOperation(request), client }));
+      const waiting = calls.map(toInvocation);
       const all = operations(history, false);
       const possible = all.filter((one) => one.outcome !== 'info' || mayTakeEffect(one));
       return withoutConsole(() => mustWait(protocol, model, waiting, { all, possible }));
     },
+    listNonBlocking: (calls, history) =>
+      withoutConsole(() => listNonBlocking(protocol, model, calls, history)),
   };
 }
 
 /** The events of the model. Without one, the types of the requests with which a client can begin. */
 export function listOperationTypes(workload: WorkloadOptions): string[] {
   if (workload.model !== undefined) return workload.model.events;
-  const clients = createClients(workload, { prng: new Prng(1), count: 0, nodes: () => [] });
-  const probes = Array.from({ length: RANDOM_DRAWS }, () => clients.listProbes!(0)).flat();
-  return [...new Set(probes.map(({ request }) => request.type))];
+  const prng = new Prng(1);
+  const requests = Array.from({ length: RANDOM_DRAWS }, (_, index) =>
+    workload.operations.map((item) =>
+      createRequest(workload, item, { serial: index + 1, replies: [] }, prng),
+    ),
+  );
+  return [...new Set(requests.flat().flatMap((request) => request?.type ?? []))];
 }
 
 function toOperation({ type, ...fields }: Request): RequestedOperation {
   return { f: type, value: fields as Json };
 }
 
+function toInvocation({ client, request }: OpenCall): Invocation {
+  return { ...toOperation(request), client };
+}
+
 function createClients(workload: WorkloadOptions, options: ClientsOptions): Clients {
-  const { prng } = options;
+  const { prng, takesTurns } = options;
+  const items = workload.operations;
   const replies = new Map<number, readonly AnyEventObject[]>();
+  /** For each type, the position of the first item that has returned it. */
+  const firstItems = new Map<string, number>();
   let serial = 0;
-  let isProbing = false;
-  let readings = 0;
-  const read = () => {
-    readings += 1;
-    return prng.fraction();
+  /** Items that share a type can still be different operations, such as `{ type: 'op', kind: 'put' }`. */
+  const findVariant = (item: Item, { type }: Request) => {
+    const position = items.findIndex((other) => isSameItem(other, item)) + 1;
+    if (!firstItems.has(type)) firstItems.set(type, position);
+    return firstItems.get(type) === position ? undefined : `from item ${position} of the operations`;
   };
-  const contextOf = (client: number) => {
-    serial += 1;
-    return { serial, replies: replies.get(client) ?? [] };
-  };
-  const create = (item: WorkloadOptions['operations'][number], context: OperationContext, random = read) =>
-    createRequest(workload, () =>
-      typeof item === 'function' ? withReadings(random, () => item(context)) : item,
-    );
   return {
-    listProbes(client) {
-      isProbing = true;
-      const context = contextOf(client);
-      const kinds = new Map<string, { position: number; request: Request }>();
-      for (const item of prng.shuffled([...workload.operations])) {
-        const position = workload.operations.findIndex((other) => isSameItem(other, item)) + 1;
-        const before = readings;
-        for (let draws = 0; draws < (readings > before ? RANDOM_DRAWS : 1); draws += 1) {
-          const request = create(item, context);
-          if (request !== null) kinds.set(`${position} ${request.type}`, { position, request });
-        }
-      }
-      // Items that share a type can still be different operations, such as `{ type: 'op', kind: 'put' }`.
-      return [...kinds.values()].map(({ position, request }, _, all) => ({
-        request,
-        operation: toOperation(request),
-        ...(all.some((other) => other.request.type === request.type && other.position < position) && {
-          variant: `from item ${position} of the operations`,
-        }),
-      }));
-    },
-    scenario: (client) =>
-      Array.from({ length: SCENARIO_STEPS }, () => {
-        const item = prng.pick(workload.operations);
-        const seed = prng.seed();
-        return () => {
-          // Each attempt draws the same numbers, so that it has the same arguments.
-          const numbers = new Prng(seed);
-          const request = create(item, contextOf(client), () => numbers.fraction());
-          return request && { request, operation: toOperation(request) };
-        };
-      }),
     next(client) {
-      const context = contextOf(client);
-      for (const item of prng.shuffled([...workload.operations])) {
-        const request = create(item, context);
-        if (request !== null)
-          return { node: nodeOf(client, options), request, operation: toOperation(request) };
+      const turn = serial % items.length;
+      serial += 1;
+      const context = { serial, replies: replies.get(client) ?? [] };
+      for (const item of takesTurns
+        ? [...items.slice(turn), ...items.slice(0, turn)]
+        : prng.shuffled(items)) {
+        const request = createRequest(workload, item, context, prng);
+        if (request === null) continue;
+        const variant = findVariant(item, request);
+        return { node: nodeOf(client, options), request, operation: toOperation(request), variant };
       }
       throw new UsageError(
         `every item of "workload.operations" returns null after the reply ${JSON.stringify(context.replies.at(-1))}`,
@@ -179,10 +157,7 @@ function createClients(workload: WorkloadOptions, options: ClientsOptions): Clie
       const failure =
         typeof reply === 'string' ? ({ type: 'info', error: reply } as const) : errorOutcome(reply, 'info');
       const outcome = isResult(body) ? ({ type: 'ok', value: body as Json } as const) : failure;
-      // A probe that a node has refused or ignored is repeated, so it must not change what its client sends next.
-      const isRepeated = isProbing && (outcome.type === 'fail' || reply === 'no reply');
-      if (client >= 0 && !isRepeated)
-        replies.set(client, Object.freeze([...(replies.get(client) ?? []), body]));
+      if (client >= 0) replies.set(client, Object.freeze([...(replies.get(client) ?? []), body]));
       return outcome;
     },
     finalCalls: () => [],
@@ -195,9 +170,20 @@ function isSameItem(one: unknown, other: unknown): boolean {
 }
 
 /** @throws UsageError if the user's function throws, or returns no request of the model */
-function createRequest({ model }: WorkloadOptions, create: () => AnyEventObject | null): Request | null {
+function createRequest(
+  { model }: WorkloadOptions,
+  item: Item,
+  context: OperationContext,
+  prng: Prng,
+): Request | null {
   try {
-    const request = create();
+    const request =
+      typeof item === 'function'
+        ? withReadings(
+            () => prng.fraction(),
+            () => item(context),
+          )
+        : item;
     if (request === null) return null;
     if (typeof request?.type !== 'string') throw new Error(`it is ${JSON.stringify(request)}`);
     if (model !== undefined && !hasTransitionFor(model, request.type))
@@ -261,19 +247,47 @@ function mustWait(
 ): boolean | Doubt {
   try {
     const model = new ChartModel(protocol, chart);
-    const blocksAll = (state: ModelState) => waiting.every((one) => model.apply(state, one) === null);
-    const mayBlock = canEndIn(possible, model, blocksAll);
-    // A search that gives up has met so many states that the calls block in one of them, if they block at all.
-    if (mayBlock === 'undecided') return model.listStates().some(blocksAll) && 'search limit';
+    const blocksOne = (state: ModelState) => waiting.some((one) => model.apply(state, one) === null);
+    const mayBlock = canEndIn(possible, model, blocksOne);
+    // A search that gives up has met so many states that a call blocks in one of them, if it blocks at all.
+    if (mayBlock === 'undecided') return model.listStates().some(blocksOne) && 'search limit';
     // The check of the history reports one that has no linearization at all.
     if (mayBlock === 'no linearization') return canEndIn(all, model, () => true) === 'no linearization';
     if (!mayBlock || possible.every(({ outcome }) => outcome !== 'info')) return mayBlock;
-    const mayProceed = canEndIn(possible, model, (state) => !blocksAll(state));
+    const mayProceed = canEndIn(possible, model, (state) => !blocksOne(state));
     if (mayProceed === 'undecided') return 'search limit';
     return mayProceed === true ? 'unknown outcome' : true;
   } catch (error) {
     // The check of the history reports a faulty model.
     if (error instanceof ChartError) return true;
+    throw error;
+  }
+}
+
+/** The order of the completions stands in for a linearization, because only the kinds of states matter. */
+function listNonBlocking(
+  protocol: ProtocolDefinition,
+  chart: AnyStateMachine,
+  calls: readonly OpenCall[],
+  history: readonly HistoryEvent[],
+): OpenCall[] {
+  try {
+    const model = new ChartModel(protocol, chart);
+    const served = operations(history, false).filter(({ outcome }) => outcome === 'ok');
+    let state = model.initial;
+    for (const { invocation } of served.sort((a, b) => a.completion!.index - b.completion!.index))
+      state = model.apply(state, invocation)?.state ?? state;
+    const passed = model.listStates();
+    const blocksIn = (call: OpenCall) => (one: ModelState) => model.apply(one, toInvocation(call)) === null;
+    const unblocked = calls.filter((call) => !passed.some(blocksIn(call)));
+    if (unblocked.length === 0) return [];
+    const following = calls.flatMap((call) =>
+      passed.flatMap((one) => model.apply(one, toInvocation(call))?.state ?? []),
+    );
+    return unblocked.filter((call) => !following.some(blocksIn(call)));
+  } catch (error) {
+    // The check of the history reports a faulty model.
+    if (error instanceof ChartError) return [];
     throw error;
   }
 }

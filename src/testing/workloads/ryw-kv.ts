@@ -24,11 +24,11 @@ import {
   type Headline,
   type HistoryVerdict,
   type Mix,
-  type Probe,
   type ProtocolWorkload,
   type Reply,
   type RequestedOperation,
   type ScenarioStep,
+  type UnaddressedCall,
   VALIDITY,
   worstOf,
 } from './workload.ts';
@@ -82,7 +82,7 @@ export const rywKv: ProtocolWorkload = {
   replies: REPLIES,
   clients: (options) => new SessionClients(options, MIX),
   toOperations,
-  toProbe: (request) => (request.type === 'ryw_read' ? { ...request, last_write_index: 0 } : request),
+  toRepeatable: (request) => (request.type === 'ryw_read' ? { ...request, last_write_index: 0 } : request),
   check: (history, context) => sessionsVerdict(history, context, GUARANTEES),
   basic: {
     replies: {
@@ -103,7 +103,7 @@ export const rywKv: ProtocolWorkload = {
       if (request.type === 'ryw_read') return [{ f: 'ryw_read', key: request.key ?? null, session }];
       return toOperations(call, history);
     },
-    toProbe: (request) => request,
+    toRepeatable: (request) => request,
   },
 };
 
@@ -147,7 +147,7 @@ class TokenClients extends RegisterClients {
     }));
   }
 
-  #inSession(client: number, kind: string, key: number): Probe {
+  #inSession(client: number, kind: string, key: number): UnaddressedCall {
     const { operation, request } =
       kind === 'ryw_read' ? this.read(key, this.#tokens.get(client) ?? 0) : this.register(kind, key);
     return { request, operation: { ...operation, session: `s${client + 1}` } };
@@ -162,10 +162,6 @@ class TokenClients extends RegisterClients {
 
   override single(kind: string, node: string): Call {
     return kind === 'read' ? this.#readLatest(0, node) : super.single(kind, node);
-  }
-
-  protected override probe(kind: string): Probe {
-    return kind === 'ryw_read' ? this.#readLatest(0, '') : super.probe(kind);
   }
 
   override finalCalls(node: string): Call[] {
@@ -225,10 +221,6 @@ class SessionClients extends RegisterClients {
     if (outcome.shownIndex !== undefined) session.learn(outcome.shownIndex);
     if (call.operation.f === 'cas' && outcome.type === 'fail') session.refused();
     return outcome;
-  }
-
-  protected override probe(kind: string): Probe {
-    return kind === 'ryw_read' ? readByToken(0, 0, true) : super.probe(kind);
   }
 
   override scenario(client: number): ScenarioStep[] {

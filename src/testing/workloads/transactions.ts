@@ -19,7 +19,7 @@ import { anything, type FieldRule, listRule } from './replies.ts';
 import { draw, type HistoryVerdict, type ProtocolWorkload, type Settings } from './workload.ts';
 
 /** Far above the values that a protocol's own requests write. */
-const PROBE_OFFSET = 1_000_000;
+const REPEAT_OFFSET = 1_000_000;
 
 /** Transactions on a new key, as their reads and writes. */
 const SCENARIO = ['r', 'w', 'r', 'rwwr', 'r'];
@@ -107,15 +107,10 @@ function transactions(
             node: nodeOf(client, options),
             operation: { f: 'txn', value },
             request: { type: 'txn', txn: value },
+            variant: value.every(([kind]) => kind === 'r') ? 'that reads' : 'that writes',
           };
         },
         ended: (_client, _call, reply) => outcomeBy(reply, false, (body) => body.txn),
-        listProbes: () =>
-          Object.keys(mix).map((kind) => {
-            const value = [stepOf(kind)];
-            const variant = kind === 'r' ? 'that reads' : 'that writes';
-            return { variant, operation: { f: 'txn', value }, request: { type: 'txn', txn: value } };
-          }),
         scenario() {
           const key = keys.reserve();
           let writes = 0;
@@ -137,8 +132,8 @@ function transactions(
       requireUniqueWrites(steps.filter(([f]) => f !== 'r').map(([, key, value]) => [key, value]));
       return [{ f: 'txn', value: request.txn }];
     },
-    // A transaction must not repeat a write, so its probe reads its keys, and then writes other values.
-    toProbe(request) {
+    // A transaction must not repeat a write, so its repetition reads its keys, and then writes other values.
+    toRepeatable(request) {
       if (!Array.isArray(request.txn)) return request;
       const steps = request.txn.filter(isMicroOperation);
       const reads = [...new Set(steps.map(([, key]) => key))].map((key) => ['r', key, null]);
@@ -147,7 +142,7 @@ function transactions(
         .map(([f, key, value]) => [
           f,
           key,
-          typeof value === 'number' ? PROBE_OFFSET + value : `${JSON.stringify(value)} again`,
+          typeof value === 'number' ? REPEAT_OFFSET + value : `${JSON.stringify(value)} again`,
         ]);
       return { ...request, txn: [...reads, ...writes] };
     },

@@ -51,16 +51,20 @@ export type Workload = {
   /** The same for a history that is read once, if the checker need not keep it. */
   checkStream?(history: Iterable<HistoryEvent>, settings: Settings | undefined): HistoryVerdict;
   /**
-   * Whether all these calls block after some linearization of the history, as they do for a lock that is held. Only a
+   * Whether one of these calls blocks after some linearization of the history, as it does for a lock that is held. Only a
    * user's model has operations that block.
    * @param mayTakeEffect whether an operation of unknown outcome may be a part of that linearization
-   * @returns a doubt if they may have to wait, but may also hang
+   * @returns a doubt if that depends on which operations of unknown outcome have taken effect
    */
   mustWait?(
-    calls: readonly { readonly client: string; readonly request: Request }[],
+    calls: readonly OpenCall[],
     history: readonly HistoryEvent[],
     mayTakeEffect: (operation: RecordedOperation) => boolean,
   ): boolean | Doubt;
+  /** Those of these calls that block in no state through which the model has passed, nor after another one of them. */
+  listNonBlocking?(calls: readonly OpenCall[], history: readonly HistoryEvent[]): OpenCall[];
+  /** Any definite error counts as service, because no model says when an operation must succeed. */
+  readonly refusalsServe?: boolean;
   /** What differs for users' charts and programs, if Actorum's own store offers more than the problem asks for. */
   readonly basic?: Partial<Pick<Workload, 'replies' | 'clients' | 'check'>>;
 };
@@ -79,9 +83,9 @@ export type ProtocolWorkload = Workload & {
    */
   toOperations(call: ClientCall, history: readonly ClientCall[]): readonly RequestedOperation[];
   /** A form of a request that a correct cluster can always serve again. Default: the request itself. */
-  toProbe?(request: Request): Request;
+  toRepeatable?(request: Request): Request;
   /** What differs if the protocol has a client chart, which does a part of the clients' work itself. */
-  readonly withClientCharts?: Pick<ProtocolWorkload, 'clients' | 'toOperations' | 'toProbe'>;
+  readonly withClientCharts?: Pick<ProtocolWorkload, 'clients' | 'toOperations' | 'toRepeatable'>;
 };
 
 export type RecordedHistories = {
@@ -137,16 +141,21 @@ export type Call = {
   readonly request: Request;
   /** Replaces the usual timeout of a client without a chart. */
   readonly timeoutMs?: number | undefined;
+  /** Tells apart the kinds of operation that share a type, such as `that writes`. Each kind must be served. */
+  readonly variant?: string | undefined;
 };
 
-/** A call that tests whether one kind of operation is served. `variant` tells kinds of one type apart: `with a write`. */
-export type Probe = Omit<Call, 'node'> & { readonly variant?: string };
+/** A call that any node may get. */
+export type UnaddressedCall = Omit<Call, 'node'>;
+
+/** An operation that has not ended. The client has this name on the network. */
+export type OpenCall = { readonly client: string; readonly node: string; readonly request: Request };
 
 /**
  * Creates a call of a scenario. A repeated attempt writes new values. Null if the step no longer applies. With
  * `changesNode`, the client first asks another node than the one that has served it last.
  */
-export type ScenarioStep = () => (Probe & { readonly changesNode?: boolean }) | null;
+export type ScenarioStep = () => (UnaddressedCall & { readonly changesNode?: boolean }) | null;
 
 /** The clients of one run, numbered from 0. Each performs one operation at a time. */
 export type Clients = {
@@ -158,8 +167,6 @@ export type Clients = {
   ended(client: number, call: Call, reply: Reply): CallOutcome;
   /** A plain read or write of an additional client, always of the same key. Absent if there is no such operation. */
   single?(kind: 'read' | 'write', node: string): Call;
-  /** One call of each kind that this client may make now. Absent if there is only one kind, which `next` returns. */
-  listProbes?(client: number): readonly Probe[];
   /**
    * Calls for a new client after the faults, which provoke each outcome of each operation and observe its effect. Take
    * each step after the one before it has ended. A workload with final reads has only what the load has missed, because
@@ -183,6 +190,8 @@ export type ClientsOptions = {
   readonly mix?: Mix | undefined;
   /** How many keys are in use at a time (default: the workload's own number). */
   readonly keys?: number | undefined;
+  /** A user's workload takes its operations in turn instead of at random, so that a few calls cover all of them. */
+  readonly takesTurns?: boolean;
   readonly settings?: Settings | undefined;
 };
 

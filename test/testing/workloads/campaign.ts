@@ -2,11 +2,6 @@ import type { ProtocolDefinition } from '../../../src/maelstrom/protocol/definit
 import type { SimulationOptions } from '../../../src/testing/simulator/options.ts';
 import { ProtocolRun } from '../../../src/testing/simulator/protocol-run.ts';
 import { optionsFor, summarizeProtocol } from '../../../src/testing/simulator/read-options.ts';
-import {
-  describeNoSuccess,
-  mergeSuccesses,
-  type Successes,
-} from '../../../src/testing/workloads/maelstrom.ts';
 
 /** A campaign from seed 1 that does not explain its failure. @returns the first failure with its seed, or null */
 export function findFailure(
@@ -15,14 +10,12 @@ export function findFailure(
   given: Partial<SimulationOptions> = {},
 ): string | null {
   const fixed = { protocol: summarizeProtocol(protocol) };
-  let successes: Successes = {};
   for (let seed = 1; seed <= runs; seed += 1) {
-    const { failure, verdict } = new ProtocolRun(protocol, {
+    const { failure } = new ProtocolRun(protocol, {
       ...optionsFor({ fixed }, seed),
       ...given,
     }).run();
     if (failure !== null) return `seed ${seed}: ${failure}`;
-    successes = mergeSuccesses(successes, verdict.details.successes as Successes);
   }
-  return describeNoSuccess(successes);
+  return null;
 }

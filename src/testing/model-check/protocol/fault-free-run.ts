@@ -4,9 +4,9 @@ import type { JsonEvent } from '../../../../machines/operations.ts';
 import { withoutConsole } from '../../../host/virtual-globals.ts';
 import { listClients, type ProtocolDefinition } from '../../../maelstrom/protocol/definition.ts';
 import { Prng } from '../../../util/prng.ts';
-import type { OpenCall } from '../../workloads/progress.ts';
 import { withoutIds } from '../../workloads/requests.ts';
 import { livenessHorizon, type ProtocolProperty } from '../../workloads/user-protocol.ts';
+import type { OpenCall } from '../../workloads/workload.ts';
 import { type History, isConsumed, listCalls } from './clients.ts';
 import { listRemaining } from './clock.ts';
 import { GoalVerdicts } from './goal-verdicts.ts';
@@ -18,6 +18,7 @@ import {
   type Input,
   type InternedMessage,
   type InternedOperation,
+  isDefaultClient,
   nameOfProcess,
   READINGS,
 } from './processes.ts';
@@ -42,6 +43,9 @@ export type Miss = {
   /** The messages that have not arrived at its end. */
   readonly inFlight: readonly InternedMessage[];
 };
+
+/** `reply` is undefined while the client waits, and null once it has given up. */
+type DefaultCall = { readonly id: number; readonly open: OpenCall; reply: AnyEventObject | null | undefined };
 
 /** A randomized protocol needs many attempts, however long its timers are. */
 const MIN_STEPS_PER_PROCESS = 500;
@@ -92,8 +96,13 @@ export class FaultFreeRun {
   /** The number of remaining choices in which a service takes the first option, which is the stalest read. */
   #staleReadsLeft = 0;
   readonly #away: readonly string[];
-  /** For each default client that this run has added, the number of its calls, and the ids of those that timed out. */
-  readonly #callers = new Map<string, { calls: number; readonly timedOut: number[] }>();
+  /** The latest call of each default client. */
+  readonly #calls = new Map<string, DefaultCall>();
+  /** The default clients that have got a reply after they had given up. */
+  readonly #late = new Set<string>();
+  #addedClients = 0;
+  /** The number of steps after which the goal was first false; null if it never was. */
+  firstUnmet: number | null = null;
 
   /**
    * @param history null if the verdict does not depend on it
@@ -126,6 +135,9 @@ export class FaultFreeRun {
       for (const message of queue)
         if (!model.mayLose(message) && !this.#away.includes(message.src)) this.#messages.push(message);
     for (const state of this.#states) this.#queueOperation(state);
+    if (model.reactions.cluster.protocol.client === null)
+      for (const { client, node, request, reply } of this.history.calls)
+        this.#noteCall({ client, node, request }).reply = reply ?? undefined;
     this.#evaluate();
   }
 
@@ -143,20 +155,16 @@ export class FaultFreeRun {
     return this.#steps.at(-1)?.error ?? null;
   }
 
-  /** The steps so far. */
-  summarize(): Miss {
-    return { ...this.#createMiss(null), steps: [...this.#steps] };
+  /** The steps so far, or the first ones. */
+  summarize(count?: number): Miss {
+    return { ...this.#createMiss(null), steps: this.#steps.slice(0, count) };
   }
 
   /** Starts a further client, and returns its name. */
   addClient(): string {
     const { reactions } = this.#model;
     const { protocol } = reactions.cluster;
-    if (protocol.client === null) {
-      const name = `c${protocol.requests.length + this.#callers.size + 1}`;
-      this.#callers.set(name, { calls: 0, timedOut: [] });
-      return name;
-    }
+    if (protocol.client === null) return `c${protocol.requests.length + ++this.#addedClients}`;
     const process = this.#states.length;
     this.#timers.push(new Map());
     this.#states.push(reactions.stopped(process));
@@ -164,58 +172,63 @@ export class FaultFreeRun {
     return nameOfProcess(reactions.cluster, process)!;
   }
 
+  /** Stops adding calls to the history, if no verdict reads them. */
+  forgetCalls(): void {
+    this.#keepsHistory = false;
+  }
+
   /**
-   * Lets a client from `addClient` make a call. For a default client, this runs until the reply or the timeout.
-   * @returns a function that returns the reply, null after a timeout, or undefined while a client chart is busy
+   * Lets a client from `addClient` make a call.
+   * @returns a function that returns the reply, undefined while the client waits, or null once it has given up
    */
-  begin(
-    client: string,
-    { node, request }: ClientInvocation,
-    { timeoutMs, keepsHistory }: { readonly timeoutMs: number; readonly keepsHistory: boolean },
-  ): () => AnyEventObject | null | undefined {
+  begin(client: string, { node, request }: ClientInvocation): () => AnyEventObject | null | undefined {
     const { reactions } = this.#model;
-    this.#keepsHistory &&= keepsHistory;
     this.#staleReadsLeft = STALE_READS_PER_CALL;
-    const caller = this.#callers.get(client);
-    if (caller === undefined) {
-      const process = this.#model.indexOf(client);
-      const listReplies = () => this.#states[process]!.session?.replies ?? [];
-      const known = listReplies().length;
-      this.#step(process, reactions.operation(client, { node, request }));
-      return () => listReplies()[known];
+    if (reactions.cluster.protocol.client === null) {
+      const call = this.#noteCall({ client, node, request });
+      this.#messages.push(reactions.message(client, node, { ...request, msg_id: call.id } as JsonEvent));
+      return () => call.reply;
     }
-    caller.calls += 1;
-    const id = caller.calls;
-    let reply: InternedMessage | undefined;
-    let searched = this.#steps.length;
-    const hasReply = () => {
-      reply ??= this.#findReply(client, [id], searched);
-      searched = this.#steps.length;
-      return reply !== undefined;
-    };
-    this.#messages.push(reactions.message(client, node, { ...request, msg_id: id } as JsonEvent));
-    this.wait(timeoutMs, hasReply);
-    if (!hasReply()) caller.timedOut.push(id);
-    return () => (reply === undefined ? null : withoutIds(reply.body));
+    const process = this.#model.indexOf(client);
+    const listReplies = () => this.#states[process]!.session?.replies ?? [];
+    const known = listReplies().length;
+    this.#step(process, reactions.operation(client, { node, request }));
+    return () => listReplies()[known];
+  }
+
+  /** Lets the default clients stop waiting for their replies. */
+  giveUp(): void {
+    for (const call of this.#calls.values()) call.reply ??= null;
   }
 
   hasLateReply(client: string): boolean {
-    return this.#findReply(client, this.#callers.get(client)?.timedOut ?? [], 0) !== undefined;
+    return this.#late.has(client);
   }
 
-  #findReply(client: string, ids: readonly number[], firstStep: number): InternedMessage | undefined {
-    return this.#steps
-      .slice(firstStep)
-      .flatMap(({ sent }) => sent)
-      .find(({ dest, body }) => dest === client && ids.includes(body.in_reply_to as number));
-  }
-
-  /** The operations that client charts have not completed. */
+  /** The operations that have not ended. */
   listOpen(): OpenCall[] {
     const { cluster } = this.#model.reactions;
+    if (cluster.protocol.client === null)
+      return [...this.#calls.values()].flatMap(({ open, reply }) => (reply === undefined ? open : []));
     return this.#states.flatMap(({ process, session }) =>
       session?.open ? { ...session.open, client: nameOfProcess(cluster, process)! } : [],
     );
+  }
+
+  #noteCall(open: OpenCall): DefaultCall {
+    const call = { id: (this.#calls.get(open.client)?.id ?? 0) + 1, open, reply: undefined };
+    this.#calls.set(open.client, call);
+    return call;
+  }
+
+  /** Follows the calls of the default clients. Those of the protocol send their later requests by themselves. */
+  #noteMessage({ src, dest, body }: InternedMessage): void {
+    if (isDefaultClient(this.#model.reactions.cluster, src))
+      this.#noteCall({ client: src, node: dest, request: withoutIds(body) });
+    const call = this.#calls.get(dest);
+    if (call === undefined) return;
+    if (call.reply === undefined && call.id === body.in_reply_to) call.reply = withoutIds(body);
+    else this.#late.add(dest);
   }
 
   /** Runs for this time, or until `isDone` says so. */
@@ -342,7 +355,10 @@ export class FaultFreeRun {
     const { history } = this;
     if (this.#keepsHistory)
       this.history = this.#model.histories.record(history, listCalls(this.#model.reactions, reaction));
-    for (const message of reaction.sent) if (this.#hasReceiver(message)) this.#messages.push(message);
+    for (const message of reaction.sent) {
+      this.#noteMessage(message);
+      if (this.#hasReceiver(message)) this.#messages.push(message);
+    }
     if (input.type === 'operation' || !reaction.before.session?.next) this.#queueOperation(reaction.after);
     for (const [name, delayMs] of reaction.timers) {
       this.#timers[process]?.delete(name);
@@ -381,7 +397,10 @@ export class FaultFreeRun {
     if (verdict.holds) {
       this.lastHeld = this.#steps.length;
       this.#holdsSince ??= { step: this.#steps.length, ms: this.#nowMs };
-    } else this.#holdsSince = null;
+    } else {
+      this.firstUnmet ??= this.#steps.length;
+      this.#holdsSince = null;
+    }
   }
 }
 

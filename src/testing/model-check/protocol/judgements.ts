@@ -65,7 +65,7 @@ function judgeProgress(check: ProtocolCheck, rule: ProgressRule): Judgement[] {
   if (waiver !== null) return [waiver];
   const checker = check.progressCheckers.find((one) => one.rule === rule);
   if (checker === undefined && protocol.workload === null) return [NOTHING_TO_TOLERATE];
-  if (checker?.judgement) return [checker.judgement, ...(checker.waiver ? [checker.waiver] : [])];
+  if (checker?.judgement) return [checker.judgement, ...checker.waivers.values()];
   if (checker?.hasLeft) return [outsideAssumption(rule)];
   return [
     unjudged(

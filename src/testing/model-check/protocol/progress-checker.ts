@@ -2,11 +2,11 @@ import { listClients, type WorkloadOptions } from '../../../maelstrom/protocol/d
 import { eventually } from '../../../maelstrom/protocol/properties.ts';
 import { Prng } from '../../../util/prng.ts';
 import { listOutages, MAX_OUTAGES } from '../../faults/outage.ts';
+import { CalmLoad } from '../../workloads/calm-load.ts';
 import {
   describeAway,
   describeStall,
   findWaiver,
-  ProgressCheck,
   type ProgressRule,
   RECOVERY_RULE,
   TOLERANCE_RULE,
@@ -14,8 +14,9 @@ import {
 import { nextRequest } from '../../workloads/requests.ts';
 import { isLiveness, type ProtocolProperty, workloadOf } from '../../workloads/user-protocol.ts';
 import { held, isExcuse, type Judgement } from '../../workloads/verdict.ts';
-import type { Probe } from '../../workloads/workload.ts';
+import type { Call } from '../../workloads/workload.ts';
 import { type Budget, COSTS } from './budget.ts';
+import type { Load } from './calm-run.ts';
 import { Combinations } from './combinations.ts';
 import {
   classifyForFaultFreeRun,
@@ -24,8 +25,6 @@ import {
   mayStartFaultFreeRun,
 } from './fault-free-run.ts';
 import type { Beginning, Local, LocalTransition, ProtocolModel, Shared } from './model.ts';
-import type { ProbedRunOptions } from './probed-run.ts';
-import { indexOfClient } from './processes.ts';
 import { takeRandomStep } from './random-step.ts';
 import type { ProcessState } from './reactions.ts';
 import type { ProtocolSearch, SearchPath } from './search.ts';
@@ -33,7 +32,7 @@ import { fingerprint, type IdSet, IdSets, memoize } from './tables.ts';
 import type { MissedGoal, WorkloadChecker } from './workload-checker.ts';
 
 /**
- * Applies one rule of workloads/progress.ts to the states of a search. The probes are the protocol's own requests, or the
+ * Applies the rule of progress to the states of a search. The load consists of the protocol's own requests, or of the
  * operations of its own workload.
  *
  * A run from each state would cost many times as much as the search, so this gets a share of the work. That covers all
@@ -51,8 +50,12 @@ const ALLOWANCE = { share: 0.05, atEnd: 18_000 };
  */
 const COMPLETE_SEARCH_ALLOWANCE = { share: 0.4, most: 100_000 };
 const RANDOM_RUNS = { count: 100, steps: 200 };
-/** A run without faults needs a goal, but only the replies to the probes count. */
+/** A run without faults needs a goal, but only the replies count. */
 const NO_GOAL = eventually(RECOVERY_RULE, () => true);
+/** In a burst, all clients send one request at the same moment. */
+const AT_ONCE = { ticks: 1, shares: [1] };
+/** For a user's own workload. The second burst has the operations that depend on a reply. */
+const OWN_LOAD = { bursts: 2, clients: 3 };
 
 export class ProgressChecker {
   readonly rule: ProgressRule;
@@ -60,8 +63,8 @@ export class ProgressChecker {
   isComplete = false;
   /** A doubtful excuse of any run, or else the best result so far; null if no state has required progress. */
   judgement: Judgement | null = null;
-  /** The reason why some state did not require progress. */
-  waiver: Judgement | null = null;
+  /** What some run did not require, by its text. */
+  readonly waivers = new Map<string, Judgement>();
   /** Whether a run has left the assumption. */
   hasLeft = false;
   /** Whether there were too many outages to try all of them. */
@@ -69,7 +72,7 @@ export class ProgressChecker {
   readonly #model: ProtocolModel;
   readonly #workloadChecker: WorkloadChecker;
   readonly #budget: Budget;
-  readonly #createClients: () => ProbedRunOptions['clients'];
+  readonly #createLoad: () => Load;
   readonly #shapes: Combinations;
   /** For each goal, the situations from which it is known to be reached. */
   readonly #passed = new Map<ProtocolProperty, Set<string>>();
@@ -78,17 +81,13 @@ export class ProgressChecker {
   /** Whether a verdict has depended on the history, so that equal nodes with another history need their own run. */
   #needsHistory: boolean;
   /** What the steps of the nodes have shown so far. */
-  #ofNodes = { hasMessages: false, hasTimers: false, hasStartup: false, ignoresRequests: false };
-  /** Whether all requests have a reply in some state. Otherwise a first request may only start an election. */
-  #canReplyToAll = false;
-  /** Whether a client sends a request that is not the workload's, such as a reconfiguration. */
-  readonly #hasExtraRequests: boolean;
+  #ofNodes = { hasMessages: false, hasTimers: false };
   #spent = 0;
 
   /** One checker for each rule that the protocol claims. */
   static list(model: ProtocolModel, workloadChecker: WorkloadChecker, budget: Budget): ProgressChecker[] {
     const { protocol, nodes } = model.reactions.cluster;
-    const hasRequests = listScriptedProbes(workloadChecker).length > 0;
+    const hasRequests = listScriptedCalls(workloadChecker).length > 0;
     const hasGoals = protocol.workload === null && protocol.properties.some(isLiveness);
     const rules = hasRequests ? [RECOVERY_RULE, TOLERANCE_RULE] : hasGoals ? [TOLERANCE_RULE] : [];
     return (rules as ProgressRule[])
@@ -106,10 +105,7 @@ export class ProgressChecker {
     this.#model = model;
     this.#workloadChecker = workloadChecker;
     this.#budget = budget;
-    this.#createClients = prepareClients(model, workloadChecker);
-    this.#hasExtraRequests = workloadChecker.scriptedCalls.some(
-      (call) => workloadChecker.listOperations(call).length === 0,
-    );
+    this.#createLoad = prepareLoad(model, workloadChecker);
     this.#needsHistory =
       rule === TOLERANCE_RULE && (model.limits.isHistoryVisible || workloadChecker.settling !== null);
     const shapes = new Map<ProcessState, string>();
@@ -125,11 +121,6 @@ export class ProgressChecker {
    * @param isLast whether the search will add no further states
    */
   findMiss(search: ProtocolSearch, isLast: boolean): SearchPath | null {
-    const { scriptedCalls } = this.#workloadChecker;
-    this.#canReplyToAll ||= search.states.some(({ shared }) => {
-      const { calls } = shared.history;
-      return calls.length >= scriptedCalls.length && calls.every(({ reply }) => reply !== null);
-    });
     const { spent } = this.#budget;
     const allowance = Math.max(
       ALLOWANCE.share * spent + (isLast ? ALLOWANCE.atEnd : 0),
@@ -154,15 +145,17 @@ export class ProgressChecker {
     const { nodes, protocol } = this.#model.reactions.cluster;
     const down = nodes.filter((_, i) => locals[i]!.isDown);
     const waiver = findWaiver(RECOVERY_RULE, protocol, nodes, down);
-    this.waiver ??= waiver;
-    if (waiver !== null) return null;
+    if (waiver !== null) {
+      this.#noteWaivers([waiver]);
+      return null;
+    }
     for (const outage of this.rule === RECOVERY_RULE ? [down] : this.#listOutages(down)) {
       if (this.#workloadChecker.servers.every((name) => outage.includes(name))) continue;
       this.#budget.spend(COSTS.faultFreeRun);
       const miss =
         protocol.workload === null
           ? this.#reachGoals(locals, shared, outage)
-          : this.#probe(locals, shared, outage);
+          : this.#runLoad(locals, shared, outage);
       if (miss !== null) return miss;
     }
     return null;
@@ -175,37 +168,49 @@ export class ProgressChecker {
     return outages;
   }
 
-  /** A lost message can excuse an operation, so a state without one needs its own run. */
-  #classify(local: Local): string | null {
-    const name = classifyForFaultFreeRun(this.#model, local);
-    const { client } = this.#model.reactions.cluster.protocol;
-    const { hasMessages, hasTimers } = this.#ofNodes;
-    const mayBlock = this.#workloadChecker.workload.mustWait !== undefined;
-    const mayExcuse = client === null && (mayBlock || !(hasMessages && hasTimers));
-    return name !== null && mayExcuse && this.#losesMessage(local) ? `${name} loses` : name;
+  #noteWaivers(waivers: readonly Judgement[]): void {
+    for (const waiver of waivers) if (waiver.status === 'waived') this.waivers.set(waiver.text, waiver);
   }
 
-  #probe(locals: readonly Local[], shared: Shared, outage: readonly string[]): MissedGoal | null {
-    const run = new FaultFreeRun(this.#model, NO_GOAL, locals, shared.history, outage);
-    const { hasMessages, hasTimers, hasStartup, ignoresRequests } = this.#readNodes();
-    // Servers can also elect a leader through a lease in a service.
-    const mayCoordinate = hasMessages || (hasTimers && this.#workloadChecker.servers.length > 1);
-    const mayNeedHandshake = mayCoordinate && (ignoresRequests || !this.#canReplyToAll);
-    const probed = this.#workloadChecker.probe(run, {
-      clients: this.#createClients(),
-      servesAtOnce: !hasStartup && !mayNeedHandshake && !this.#hasExtraRequests,
-      mayHaveLostReply: (client) => outage.length > 0 || this.#mayHaveLostReply(client, locals, shared),
-    });
-    const check = new ProgressCheck(probed);
-    const result = probed.execute(check.judge(this.rule));
-    this.#needsHistory ||= check.hasExcused;
+  /** A lost message is a fault, so a state without one needs its own run. */
+  #classify(local: Local): string | null {
+    const name = classifyForFaultFreeRun(this.#model, local);
+    const mayMatter = this.#model.reactions.cluster.protocol.client === null && !this.#mayBeLate();
+    return name !== null && mayMatter && this.#losesMessage(local) ? `${name} loses` : name;
+  }
+
+  #runLoad(locals: readonly Local[], shared: Shared, outage: readonly string[]): MissedGoal | null {
+    const checker = this.#workloadChecker;
+    const hadFaults = outage.length > 0 || this.#hadFaults(locals, shared);
+    const hasModel = checker.workload.mustWait !== undefined;
+    const perform = (goal: ProtocolProperty) => {
+      const run = new FaultFreeRun(this.#model, goal, locals, shared.history, outage);
+      if (!hasModel && goal === NO_GOAL) run.forgetCalls();
+      const calm = checker.createCalmRun(run, this.#createLoad(), hadFaults);
+      const load = new CalmLoad(calm);
+      const result = calm.execute(load.judge(this.rule));
+      return { run, result, error: calm.findError(), hasExcused: load.hasExcused };
+    };
+    const { run, result, error, hasExcused } = perform(NO_GOAL);
+    this.#needsHistory ||= hasExcused;
     this.hasLeft ||= run.hasLeft;
     if (run.hasLeft) return null;
-    if (probed.error !== null) return { property: probed.error, miss: run.summarize() };
-    if ('problem' in result)
+    if (error !== null) return { property: error, miss: run.summarize() };
+    // A violation of safety can cause a hang, or excuse one.
+    const violation =
+      hasModel && (hasExcused || 'problem' in result) && checker.findViolationOfLoad(run.history);
+    if (violation) return { ...violation, miss: run.summarize() };
+    if ('problem' in result) {
+      for (const invariant of this.#model.reactions.cluster.protocol.properties) {
+        const repeated = invariant.kind === 'always' ? perform(invariant).run : null;
+        if (repeated?.firstUnmet)
+          return { property: invariant.name, miss: repeated.summarize(repeated.firstUnmet) };
+      }
       return { property: this.rule, explanation: `${describeStall(result)}.`, miss: run.summarize() };
-    if (isExcuse(result) || !(isExcuse(this.judgement) || this.judgement?.status === 'held'))
-      this.judgement = result;
+    }
+    const [judgement = null, ...waivers] = result;
+    this.#noteWaivers(waivers);
+    if (isExcuse(judgement) || !isExcuse(this.judgement)) this.judgement = judgement;
     const { settling } = this.#workloadChecker;
     if (settling === null || this.rule === RECOVERY_RULE) return null;
     return this.#workloadChecker.readFinally(
@@ -217,34 +222,28 @@ export class ProgressChecker {
     );
   }
 
-  /**
-   * Nodes that cooperate can lose any reply when a timeout changes their leader. A crash or a lost message affects only
-   * the protocol's own requests, because the probes begin later.
-   */
-  #mayHaveLostReply(client: string, locals: readonly Local[], { crashesLeft, lossesLeft }: Shared): boolean {
+  /** Whether a fault may lie on the way to a state. */
+  #hadFaults(locals: readonly Local[], { crashesLeft, lossesLeft }: Shared): boolean {
     const { reactions, isLossy, limits } = this.#model;
-    const { network, requests } = reactions.cluster.protocol;
-    const { hasMessages, hasTimers } = this.#readNodes();
-    if (hasMessages && hasTimers) return true;
-    if (indexOfClient(client) >= requests.length) return false;
-    if (crashesLeft < limits.crashes || lossesLeft < (limits.losses ?? 0)) return true;
+    const { network } = reactions.cluster.protocol;
+    if (this.#mayBeLate() || crashesLeft < limits.crashes || lossesLeft < (limits.losses ?? 0)) return true;
     // On these networks, a state does not show which messages have arrived.
-    if (network.duplicating || network.ordered) return isLossy && hasMessages;
+    if (network.duplicating || network.ordered) return isLossy && this.#ofNodes.hasMessages;
     return locals.some((local) => this.#losesMessage(local));
   }
 
-  #readNodes() {
+  /** Whether a timer can fire while a message is under way. A state does not show whether that has happened. */
+  #mayBeLate(): boolean {
     // A run that is repeated for a counterexample must get the same verdict.
     if (this.#budget.isEnforced) this.#ofNodes = { ...this.#model.reactions.ofNodes };
-    return this.#ofNodes;
+    return this.#ofNodes.hasMessages && this.#ofNodes.hasTimers;
   }
 
   /** Whether a default client may be owed a reply. The states of the nodes need not show that. */
   #awaitsReply(shared: Shared): boolean {
-    if (this.rule !== RECOVERY_RULE || this.#model.reactions.cluster.protocol.client !== null) return false;
-    return shared.history.calls.some(
-      ({ client, reply }) => reply === null && !this.#mayHaveLostReply(client, [], shared),
-    );
+    const { client, mayIgnoreRequests } = this.#model.reactions.cluster.protocol;
+    if (this.rule !== RECOVERY_RULE || client !== null || mayIgnoreRequests) return false;
+    return shared.history.calls.some(({ reply }) => reply === null) && !this.#hadFaults([], shared);
   }
 
   /** Whether a message in flight to this process is lost when a run without faults begins. */
@@ -339,19 +338,20 @@ export class ProgressChecker {
   }
 }
 
-/** Returns a function that creates the probing clients of one run. */
-function prepareClients(model: ProtocolModel, checker: WorkloadChecker): () => ProbedRunOptions['clients'] {
-  const { protocol, nodes } = model.reactions.cluster;
+/** Returns a function that creates the load of one run. */
+function prepareLoad(model: ProtocolModel, checker: WorkloadChecker): () => Load {
+  const { protocol } = model.reactions.cluster;
   const { workload } = protocol;
   if (typeof workload !== 'object' || workload === null) {
-    const probes = listScriptedProbes(checker);
+    const calls = listScriptedCalls(checker);
     return () => {
       const clients = checker.createClients();
       return {
-        next: clients.next,
-        ended: (_, call, reply) => clients.ended(-1, call, reply),
-        listProbes: () => probes,
-        scenario: () => probes.map((probe) => () => probe),
+        clients: {
+          next: (client) => calls[client % calls.length]!,
+          ended: (_, call, reply) => clients.ended(-1, call, reply),
+        },
+        bursts: { ...AT_ONCE, count: 1, clients: calls.length },
       };
     };
   }
@@ -362,26 +362,33 @@ function prepareClients(model: ProtocolModel, checker: WorkloadChecker): () => P
     if (first === null || checker.listOperations(first).length === 0) return [];
     return [({ replies }) => (replies.every(({ type }) => type === 'error') ? first.request : null)];
   });
-  const extended = workloadOf({
-    ...protocol,
-    workload: { ...workload, operations: [...workload.operations, ...firsts] },
+  const operations = [...workload.operations, ...firsts];
+  const extended = workloadOf({ ...protocol, workload: { ...workload, operations } });
+  // With more clients than servers, two requests meet at one of them.
+  const clients = Math.max(OWN_LOAD.clients, checker.servers.length + 1);
+  const count = Math.max(OWN_LOAD.bursts, Math.ceil(operations.length / clients));
+  return () => ({
+    clients: extended.clients({
+      prng: new Prng(1),
+      count: 0,
+      nodes: () => checker.servers,
+      takesTurns: true,
+    }),
+    bursts: { ...AT_ONCE, count, clients },
   });
-  return () => extended.clients({ prng: new Prng(1), count: 0, nodes: () => nodes });
 }
 
-/** The different requests of the workload that the protocol's clients send, as far as they need no earlier reply. */
-function listScriptedProbes(checker: WorkloadChecker): Probe[] {
-  const probes = new Map<string, Probe>();
-  for (const { node, request: original } of checker.scriptedCalls) {
-    const request = checker.workload.toProbe?.(original) ?? original;
+/** The requests of the workload that the protocol's clients send, as far as they need no earlier reply. */
+function listScriptedCalls(checker: WorkloadChecker): Call[] {
+  return checker.scriptedCalls.flatMap(({ node, request: original }) => {
+    const request = checker.workload.toRepeatable?.(original) ?? original;
     const [operation] = checker.listOperations({ node, request });
-    if (operation === undefined) continue;
-    const { type, ...fields } = request;
+    if (operation === undefined) return [];
+    const { type: _, ...fields } = request;
     const detail =
       operation.key === undefined ? JSON.stringify(fields) : `of key ${JSON.stringify(operation.key)}`;
-    probes.set(`${type} ${detail}`, { request, operation, ...(detail !== '{}' && { variant: detail }) });
-  }
-  return [...probes.values()];
+    return { node, request, operation, variant: detail === '{}' ? undefined : detail };
+  });
 }
 
 /** The active states of a node's machines, their flags, and which of their other fields are empty. */

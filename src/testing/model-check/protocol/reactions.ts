@@ -2,6 +2,7 @@ import type { AnyTransitionDefinition } from 'xstate';
 import type { JsonEvent } from '../../../../machines/operations.ts';
 import { watchingFloor } from '../../../host/virtual-globals.ts';
 import { ACCELERATOR_DIFFERS, isAcceleratorWrong } from '../../../maelstrom/protocol/acceleration.ts';
+import { isClient } from '../../../maelstrom/protocol/node-actor.ts';
 import { ChartError } from '../../../maelstrom/protocol/values.ts';
 import { findOversized } from '../../workloads/user-protocol.ts';
 import { nameMachines } from './capture.ts';
@@ -15,7 +16,6 @@ import {
   type Input,
   type InternedMessage,
   type InternedOperation,
-  isDefaultClient,
   NEW_NODE,
   NO_TIMER_EVENTS,
   nameOfProcess,
@@ -99,15 +99,10 @@ export class Reactions {
   readonly choices = new Choices<Reaction>();
   /** What some node has done in some step. */
   readonly ofNodes = {
-    /** It has sent a message to another node. */
+    /** It has sent a message to another node, or to a service. */
     hasMessages: false,
     hasTimers: false,
-    /** It has sent a message or started a timer at its start. */
-    hasStartup: false,
-    ignoresRequests: false,
   };
-  /** The messages that nodes have sent on receiving a request. */
-  readonly #forwarded = new Set<Input>();
   /** The outcomes of the steps that make choices. */
   readonly #outcomes = new Map<Decision, readonly Reaction[]>();
   readonly #serial = ++checkCount;
@@ -294,10 +289,8 @@ export class Reactions {
     const { before, input, choices, after, sent, timers } = reaction;
     const { nodes } = this.cluster;
     if (before.process < nodes.length) {
-      this.ofNodes.hasMessages ||= sent.some(({ src, dest }) => dest !== src && nodes.includes(dest));
+      this.ofNodes.hasMessages ||= sent.some(({ src, dest }) => dest !== src && !isClient(dest));
       this.ofNodes.hasTimers ||= timers.size > 0;
-      this.ofNodes.hasStartup ||= input === START && sent.length + timers.size > 0;
-      this.ofNodes.ignoresRequests ||= this.#ignoresRequest(reaction);
     }
     if (after !== before && (after.origin === null || after.depth > before.depth + 1)) {
       after.origin = reaction;
@@ -314,19 +307,6 @@ export class Reactions {
     table.set(key, reaction);
     const samples = memoize(this.#samples, nameOf(input), () => []);
     if (samples.length < SAMPLES_PER_INPUT) samples.push(reaction);
-  }
-
-  /** Whether a node ignores a request, also a forwarded one, as a follower does until it knows the leader. */
-  #ignoresRequest({ before, input, after, sent }: Reaction): boolean {
-    if (input.type === 'message' && isDefaultClient(this.cluster, input.src)) {
-      for (const message of sent) this.#forwarded.add(message);
-      // A later reply needs the client's name.
-      const contexts = [...after.snapshots.values()].map(({ context }) => context);
-      return !mentions([contexts, sent], input.src);
-    }
-    if (!this.#forwarded.has(input) || after !== before || sent.length > 0) return false;
-    for (let at = before.origin; at !== null; at = at.before.origin) if (at.input === input) return false;
-    return true;
   }
 
   #createNondeterminismError({ before, input }: Reaction, problem = NOT_DETERMINISTIC): Nondeterminism {
@@ -354,14 +334,6 @@ function recordChoices(process: Process, input: Input, choose: Choose, choices: 
 export function repeatChoices({ choices }: Reaction): Choose {
   let made = 0;
   return (_, options) => choices[made++]?.value ?? options[0]!;
-}
-
-/** Whether a text occurs in any string or key of a value. */
-function mentions(value: unknown, text: string): boolean {
-  if (typeof value === 'string') return value.includes(text);
-  if (typeof value !== 'object' || value === null) return false;
-  const parts = value instanceof Map || value instanceof Set ? [...value] : Object.entries(value).flat();
-  return parts.some((part) => mentions(part, text));
 }
 
 function nameOf(input: Input): string {

@@ -3,11 +3,11 @@ import { eventuallyAlways } from '../../../maelstrom/protocol/properties.ts';
 import { Prng } from '../../../util/prng.ts';
 import { UsageError } from '../../../util/usage.ts';
 import { HistoryError, type HistoryEvent, hasDefiniteResult } from '../../histories/history.ts';
+import { CalmLoad } from '../../workloads/calm-load.ts';
 import {
   describeAway,
   describeStall,
   findWaiver,
-  ProgressCheck,
   RECOVERY_MS,
   RECOVERY_RULE,
 } from '../../workloads/progress.ts';
@@ -28,10 +28,10 @@ import {
   hasFinalReads,
   type ProtocolWorkload,
 } from '../../workloads/workload.ts';
+import { type CalmRun, createCalmRun, type Load } from './calm-run.ts';
 import type { History } from './clients.ts';
 import { FaultFreeRun, type Miss } from './fault-free-run.ts';
 import type { Local, ProtocolModel } from './model.ts';
-import { ProbedRun, type ProbedRunOptions } from './probed-run.ts';
 import { type CheckedCluster, type ClientInvocation, indexOfClient } from './processes.ts';
 import { memoize } from './tables.ts';
 
@@ -63,7 +63,7 @@ export class WorkloadChecker {
   unhandledRequest: string | null = null;
   /** The verdict on each history before the final reads. */
   readonly verdicts = new Map<History, RunViolation | null>();
-  /** The nodes that get the final reads and the probes of a recovery. */
+  /** The nodes that get the final reads and the load of a recovery. */
   readonly servers: readonly string[];
   /** The first calls of the protocol's clients, and the later ones that need no earlier reply. */
   readonly scriptedCalls: readonly ClientCall[];
@@ -88,19 +88,28 @@ export class WorkloadChecker {
     return this.workload.toOperations(call, [call]);
   }
 
-  /** Presents a run without faults to the definition of progress. */
-  probe(
-    run: FaultFreeRun,
-    options: Pick<ProbedRunOptions, 'clients' | 'mayHaveLostReply' | 'servesAtOnce'>,
-  ): ProbedRun {
-    return new ProbedRun(run, {
-      ...options,
+  /** Presents a run without faults to the rule of progress. */
+  createCalmRun(run: FaultFreeRun, load: Load, hadFaults: boolean): CalmRun {
+    return createCalmRun(run, {
+      ...load,
+      hadFaults,
+      protocol: this.#cluster.protocol,
       workload: this.workload,
       servers: this.servers,
+      isOfWorkload: (call) => this.listOperations(call).length > 0,
       findMalformed: (call) => this.findMalformed(call),
-      // A client that repeats a call has several open ones.
-      toEvents: (calls) => this.#record(calls, this.createClients(), (call) => calls.indexOf(call)).events,
+      toEvents: (calls) => this.#recordEach(calls),
     });
+  }
+
+  /** Checks the history of a user's workload after the load of a recovery. */
+  findViolationOfLoad({ calls }: History): RunViolation | null {
+    return this.#check(this.#recordEach(calls), calls, { isUnfinished: true });
+  }
+
+  /** Each call is a process of its own, because a client that has given up has several open ones. */
+  #recordEach(calls: readonly ClientCall[]): readonly HistoryEvent[] {
+    return this.#record(calls, this.createClients(), (call) => calls.indexOf(call)).events;
   }
 
   /** Lets the client charts complete their operations before the final reads. Returns how one fails to, or null. */
@@ -108,12 +117,9 @@ export class WorkloadChecker {
     const { protocol, nodes } = this.#cluster;
     if (protocol.client === null || findWaiver(RECOVERY_RULE, protocol, nodes, run.down) !== null)
       return null;
-    const probed = this.probe(run, {
-      clients: this.createClients(),
-      mayHaveLostReply: () => true,
-      servesAtOnce: false,
-    });
-    const stall = probed.execute(new ProgressCheck(probed).awaitOperations());
+    const bursts = { count: 0, ticks: 0, shares: [], clients: 0 };
+    const calm = this.createCalmRun(run, { clients: this.createClients(), bursts }, true);
+    const stall = calm.execute(new CalmLoad(calm).prepare());
     if (run.hasLeft) return null;
     if (run.error !== null) return { property: run.error, miss: run.summarize() };
     return (
@@ -169,6 +175,7 @@ export class WorkloadChecker {
     const calls = [...run.history.calls];
     const clients = this.createClients();
     const recorder = this.#record(calls, clients);
+    run.forgetCalls();
     // One more client makes all these calls.
     const process = protocol.requests.length;
     let client = protocol.client === null ? run.addClient() : '';
@@ -176,8 +183,9 @@ export class WorkloadChecker {
     const perform = (call: Call): RunViolation | null => {
       const { node, request } = call;
       for (const deadlineMs = run.nowMs + FINAL_READS.deadlineMs; run.nowMs < deadlineMs; ) {
-        const findReply = run.begin(client, call, { timeoutMs: FINAL_READS.timeoutMs, keepsHistory: false });
-        run.wait(FINAL_READS.deadlineMs, () => run.hasLeft || findReply() !== undefined);
+        const findReply = run.begin(client, call);
+        const timeoutMs = protocol.client === null ? FINAL_READS.timeoutMs : FINAL_READS.deadlineMs;
+        run.wait(timeoutMs, () => run.hasLeft || findReply() !== undefined);
         const reply = findReply() ?? null;
         const start = 2 * calls.length + 1;
         calls.push({ client, node, request, reply, start, end: start + 1 });

@@ -1,0 +1,426 @@
+import { CLIENT_MUST_COMPLETE } from '../../maelstrom/protocol/chart-client.ts';
+import type { Prng } from '../../util/prng.ts';
+import { type HistoryEvent, hasDefiniteResult } from '../histories/history.ts';
+import { operations } from '../histories/operations.ts';
+import { isUnsupported } from './maelstrom.ts';
+import { describeAway, outsideAssumption, type ProgressRule, type Stall, type Waiting } from './progress.ts';
+import { held, type Judgement, limited, waived } from './verdict.ts';
+import type {
+  Call,
+  CallOutcome,
+  Doubt,
+  OpenCall,
+  ScenarioStep,
+  UnaddressedCall,
+  Workload,
+} from './workload.ts';
+
+/**
+ * The rule of progress, for `check`, `sim` and `test` (docs/protocol-reference.md#progress). The load goes on in bursts on
+ * a calm network. In each pause, every open request gets its reply, unless one of them blocks. Each kind of operation is
+ * served. After faults, a miss counts only if it happens again once the time to recover is over.
+ */
+
+/** In each tick of a burst, an idle client begins an operation with a probability that is drawn from `shares`. */
+export type Bursts = {
+  readonly count: number;
+  readonly ticks: number;
+  readonly shares: readonly number[];
+  /** The least number of clients. */
+  readonly clients: number;
+};
+
+/** A cluster after its faults, as a command presents it. Clients have the numbers that the workload knows them by. */
+export type CalmCluster = {
+  readonly workload: Workload;
+  /** The running nodes that get the workload's requests. */
+  readonly servers: readonly string[];
+  /** The nodes that are down or cut off for good. */
+  readonly away: readonly string[];
+  readonly hadFaults: boolean;
+  /** The time for a reply, for serving a kind of operation, and for the recovery. */
+  readonly limitMs: number;
+  readonly bursts: Bursts;
+  readonly prng: Prng;
+  /** `program`: the nodes are not those of a user's protocol, so an option takes the place of the declaration. */
+  readonly clientKind: 'chart' | 'default' | 'program';
+  readonly mayIgnoreRequests: boolean;
+  /** Whether the error 10 leaves a kind of operation out. Otherwise it fails the run, as in Maelstrom. */
+  readonly mayLeaveOut: boolean;
+  nowMs(): number;
+  /** Whether nothing that follows counts, as when the run has left its assumption. */
+  isOver(): boolean;
+  listIdle(): readonly number[];
+  /** Returns the number of a client that has made no call yet. */
+  reserveClient(): number;
+  drawCall(client: number): Call;
+  /** Begins a call. `outcome` returns null until it has ended. */
+  begin(client: number, call: Call): { readonly name: string; outcome(): CallOutcome | null };
+  listOpen(): readonly OpenCall[];
+  /** Ends the open calls of clients without a chart, as a timeout does. */
+  giveUp(): void;
+  history(): readonly HistoryEvent[];
+  /** Whether a client has got a reply after it has given up. */
+  hasLateReply(client: string): boolean;
+};
+
+/** Returns calls that a new client makes in sequence before the bursts. Some node must serve each of them. */
+export type Script = (client: number) => Iterable<ScenarioStep>;
+
+/** What has become of the requests of one kind in one try. */
+type Kind = {
+  /** Such as `"txn" that writes`. */
+  readonly name: string;
+  readonly type: string;
+  latest?: OpenCall;
+  isServed: boolean;
+  hasError10: boolean;
+  /** How often a server has not served it, although it was the only new request. */
+  refusals: number;
+};
+
+const TICK_MS = 20;
+/** More clients share the operations of this many, so that a model's checker can decide the history. */
+const MAX_ACTIVE_CLIENTS = 9;
+/** A miss that depends on the timing must show in both tries, so the second one has so many times the bursts. */
+const SECOND_TRY_FACTOR = 3;
+const MAX_BURSTS = 40;
+/** How many operations the clients draw to find one of a certain kind. */
+const MAX_DRAWS = 200;
+/** The delay before each further attempt to get a kind served. It doubles. */
+const BACKOFF_MS = { first: 100, most: 1600 };
+/** After this time without a reply, the open requests are tested for whether one of them blocks. */
+const PATIENCE_MS = 1000;
+/** Clients without a chart wait until `giveUp`. */
+const NO_TIMEOUT_MS = 86_400_000;
+
+/** Completes "progress was not fully checked, because …". */
+const DOUBTS: { readonly [doubt in Doubt | 'rare kind']: string } = {
+  'unknown outcome': 'an operation either hangs or waits for a request of unknown outcome',
+  'search limit': 'too many operations overlap to tell whether one hangs or must wait',
+  'rare kind': 'the clients did not repeat a kind of operation that was refused',
+};
+
+const ADVICE = {
+  chart: `Either the nodes are stuck, or the client is: ${CLIENT_MUST_COMPLETE}`,
+  default:
+    'A node must reply, if only with an error. If nodes may ignore requests, declare mayIgnoreRequests: true, or add a client chart that retries',
+  program:
+    'A node must reply, if only with an error. If nodes may ignore requests, add --may-ignore-requests',
+};
+
+/** Applies the rule to one run. */
+export class CalmLoad {
+  /** Whether the model has excused an operation. The verdict then depends on the history, and not only on the nodes. */
+  hasExcused = false;
+  readonly #cluster: CalmCluster;
+  readonly #kinds = new Map<string, Kind>();
+  /** The calls whose outcomes have not been counted yet. */
+  readonly #calls = new Set<{ readonly kind: Kind; outcome(): CallOutcome | null }>();
+  #doubt: keyof typeof DOUBTS | null = null;
+  /** The number of backoffs in this try. */
+  #backoffs = 0;
+  /** The position of the server that has served a single request last. */
+  #position = 0;
+
+  constructor(cluster: CalmCluster) {
+    this.#cluster = cluster;
+  }
+
+  /** @returns the judgement of the rule, followed by what the protocol does not claim */
+  *judge(rule: ProgressRule, script?: Script): Waiting<Judgement[] | Stall> {
+    const cluster = this.#cluster;
+    const stall = yield* this.#tryTwice(script, cluster.bursts.count);
+    if (cluster.isOver()) return [outsideAssumption(rule)];
+    if (stall !== null) return stall;
+    const leftOut = [...this.#kinds.values()].filter((kind) => this.#isLeftOut(kind));
+    const types = [...new Set(leftOut.map((kind) => kind.type))];
+    const [type] = types;
+    if (type !== undefined && !cluster.mayLeaveOut) {
+      const problem = `served no "${type}", but replied with the error 10, "not supported", which Maelstrom rejects`;
+      return { nodes: cluster.servers, problem, cause: { kind: 'unserved', type } };
+    }
+    const doubt = this.#doubt && `progress was not fully checked, because ${DOUBTS[this.#doubt]}`;
+    const waivers = [
+      ...types.map((one) => `"${one}" was not required, because the nodes reply with the error 10`),
+      ...(this.#toleratesSilence ? ['missing replies were allowed, because nodes may ignore requests'] : []),
+    ];
+    return [
+      doubt ? limited(rule, 'excuse', doubt) : held(rule),
+      ...waivers.map((text) => waived(rule, text)),
+    ];
+  }
+
+  /** The rule without its bursts, for what must precede the final reads. */
+  prepare(script?: Script): Waiting<Stall | null> {
+    return this.#tryTwice(script, 0);
+  }
+
+  get #toleratesSilence(): boolean {
+    return this.#cluster.mayIgnoreRequests && this.#cluster.clientKind !== 'chart';
+  }
+
+  *#tryTwice(script: Script | undefined, bursts: number): Waiting<Stall | null> {
+    const cluster = this.#cluster;
+    const recoveredMs = cluster.nowMs() + cluster.limitMs;
+    if (cluster.hadFaults) yield* this.#giveUp();
+    const stall = yield* this.#try(script, bursts);
+    // A client chart keeps its operation, which has had the time to recover.
+    const isFinal = stall?.cause.kind === 'missing-reply' && cluster.clientKind === 'chart';
+    if (stall === null || isFinal || !cluster.hadFaults) return stall;
+    yield* this.#giveUp();
+    yield { ms: Math.max(0, recoveredMs - cluster.nowMs()) };
+    return yield* this.#try(script, SECOND_TRY_FACTOR * bursts);
+  }
+
+  *#try(script: Script | undefined, bursts: number): Waiting<Stall | null> {
+    const cluster = this.#cluster;
+    this.#kinds.clear();
+    this.#backoffs = 0;
+    let stall = yield* this.#pause();
+    if (script !== undefined) stall ??= yield* this.#play(script);
+    if (bursts > 0) stall ??= yield* this.#runBursts(bursts);
+    if (stall === null) yield* this.#giveUp();
+    return cluster.isOver() ? null : stall;
+  }
+
+  *#play(script: Script): Waiting<Stall | null> {
+    const cluster = this.#cluster;
+    const client = cluster.reserveClient();
+    for (const step of script(client)) {
+      const deadlineMs = cluster.nowMs() + cluster.limitMs;
+      const first = step();
+      if (first === null || cluster.isOver()) continue;
+      if (first.changesNode) this.#position += 1;
+      const kind = this.#addKind(first);
+      const unsent = [first];
+      for (;;) {
+        const stall = yield* this.#askInTurn(kind, () => [client, unsent.pop() ?? step()]);
+        if (stall !== null) return stall;
+        if (!this.#isOwed(kind) || kind.refusals < cluster.servers.length || cluster.isOver()) break;
+        if (cluster.nowMs() >= deadlineMs) return this.#blameRefusals(kind);
+        yield this.#backOff();
+      }
+    }
+    return null;
+  }
+
+  /** Runs so many bursts, and more while a kind is not served, or a request that never blocks is open. */
+  *#runBursts(least: number): Waiting<Stall | null> {
+    const cluster = this.#cluster;
+    const deadlineMs = cluster.nowMs() + cluster.limitMs;
+    while (cluster.listIdle().length < cluster.bursts.clients) cluster.reserveClient();
+    for (let count = 1, isFirstLook = true; count <= MAX_BURSTS && !cluster.isOver(); count += 1) {
+      yield* this.#burst();
+      let stall = yield* this.#pause();
+      // Each further pause would only run into the same limit.
+      if (stall === null && count < least && this.#doubt !== 'search limit') continue;
+      for (const kind of this.#kinds.values())
+        stall ??= yield* this.#askInTurn(kind, () => this.#drawCallOf(kind));
+      if (stall !== null) return stall;
+      const isLate = cluster.nowMs() >= deadlineMs;
+      // Asking the model is a search through the history, so the bursts in between go without.
+      const isDue = (call: OpenCall) => !((isFirstLook || isLate) && this.#blocks([call]));
+      const queued = this.#listQueued().find(isDue);
+      const owed = [...this.#kinds.values()].filter((kind) => this.#isOwed(kind) && isDue(kind.latest!));
+      if (queued === undefined && owed.length === 0) return null;
+      const refused = owed.find(({ refusals }) => refusals >= cluster.servers.length);
+      if (isLate && queued !== undefined) return this.#blameSilence(queued);
+      if (isLate && refused !== undefined) return this.#blameRefusals(refused);
+      isFirstLook = false;
+      yield this.#backOff();
+    }
+    this.#doubt = 'rare kind';
+    return null;
+  }
+
+  /** A node may refuse a request because it is busy, or not in charge. So each server gets one of this kind alone. */
+  *#askInTurn(kind: Kind, draw: () => [client: number, call: UnaddressedCall | null]): Waiting<Stall | null> {
+    const { servers, isOver } = this.#cluster;
+    for (let turn = 0; turn < servers.length && this.#isOwed(kind) && !isOver(); turn += 1) {
+      const [client, call] = draw();
+      if (call === null) break;
+      const position = (this.#position + kind.refusals) % servers.length;
+      this.#send(client, { ...call, node: servers[position]! }, kind);
+      const stall = yield* this.#pause();
+      if (stall !== null) return stall;
+      if (kind.isServed) this.#position = position;
+      else kind.refusals += 1;
+    }
+    return null;
+  }
+
+  /** A client sends only what its own replies allow, so there may be none that can. */
+  #drawCallOf({ name }: Kind): [client: number, call: Call | null] {
+    const idle = this.#cluster.listIdle();
+    for (let draws = 0; draws < MAX_DRAWS && idle.length > 0; draws += 1) {
+      const client = idle[draws % idle.length]!;
+      const call = this.#cluster.drawCall(client);
+      if (nameKind(call) === name) return [client, call];
+    }
+    return [-1, null];
+  }
+
+  *#burst(): Waiting<void> {
+    const cluster = this.#cluster;
+    const { servers, prng, bursts } = cluster;
+    // If all clients wait, only a new one can unblock them.
+    if (cluster.listIdle().length === 0) cluster.reserveClient();
+    for (let tick = 0; tick < bursts.ticks && !cluster.isOver(); tick += 1) {
+      const idle = cluster.listIdle();
+      const scale = Math.min(1, Math.max(MAX_ACTIVE_CLIENTS, bursts.clients) / idle.length);
+      const share = scale * prng.pick(bursts.shares);
+      for (const client of idle.filter(() => prng.chance(share))) {
+        const call = cluster.drawCall(client);
+        const node = servers.includes(call.node) ? call.node : servers[client % servers.length]!;
+        this.#send(client, { ...call, node }, this.#kinds.get(nameKind(call)) ?? this.#addKind(call));
+      }
+      yield { ms: TICK_MS };
+    }
+  }
+
+  /** Waits for the replies to all open requests, unless one of them blocks. Each reply renews the time limit. */
+  *#pause(): Waiting<Stall | null> {
+    const cluster = this.#cluster;
+    const { limitMs } = cluster;
+    const patienceMs = Math.min(PATIENCE_MS, limitMs);
+    this.#doubt = null;
+    if (this.#toleratesSilence) {
+      const ms = Math.max(patienceMs, Math.min(patienceMs * 2 ** this.#backoffs, limitMs / 4));
+      yield { ms, isDone: () => this.#listOpen().length === 0 };
+      yield* this.#giveUp();
+    }
+    for (let open = this.#listOpen(); open.length > 0 && !cluster.isOver(); open = this.#listOpen()) {
+      const isSame = (one: OpenCall, index: number) =>
+        one.client === open[index]!.client && one.request === open[index]!.request;
+      const hasChanged = () => {
+        const now = this.#listOpen();
+        return cluster.isOver() || now.length !== open.length || !now.every(isSame);
+      };
+      yield { ms: patienceMs, isDone: hasChanged };
+      if (hasChanged()) continue;
+      if (this.#blocks(open) || this.#mayWaitForAbandoned()) break;
+      yield { ms: limitMs - patienceMs, isDone: hasChanged };
+      if (!hasChanged()) return this.#blameSilence(open[0]!);
+    }
+    this.#countOutcomes();
+    return null;
+  }
+
+  *#giveUp(): Waiting<void> {
+    const cluster = this.#cluster;
+    if (cluster.clientKind === 'chart' || cluster.listOpen().length === 0) return;
+    cluster.giveUp();
+    yield { ms: PATIENCE_MS, isDone: () => cluster.listOpen().length === 0 };
+  }
+
+  #backOff() {
+    return { ms: Math.min(BACKOFF_MS.first * 2 ** this.#backoffs++, BACKOFF_MS.most) };
+  }
+
+  #addKind(call: UnaddressedCall): Kind {
+    const name = nameKind(call);
+    const kind = { name, type: call.request.type, isServed: false, hasError10: false, refusals: 0 };
+    this.#kinds.set(name, kind);
+    return kind;
+  }
+
+  #send(client: number, call: Call, kind: Kind): void {
+    const { name, outcome } = this.#cluster.begin(client, { ...call, timeoutMs: NO_TIMEOUT_MS });
+    kind.latest = { client: name, node: call.node, request: call.request };
+    this.#calls.add({ kind, outcome });
+  }
+
+  #countOutcomes(): void {
+    for (const call of this.#calls) {
+      const { kind } = call;
+      const outcome = call.outcome();
+      if (outcome === null) continue;
+      this.#calls.delete(call);
+      const isRefusal = outcome.type === 'fail' && !isUnsupported(outcome);
+      if (hasDefiniteResult(outcome) || (isRefusal && this.#cluster.workload.refusalsServe))
+        kind.isServed = true;
+      kind.hasError10 ||= isUnsupported(outcome);
+    }
+  }
+
+  /** Where each node serves by itself, a client chart may belong to a node that is away. */
+  #listOpen(): readonly OpenCall[] {
+    const { workload, away } = this.#cluster;
+    return this.#cluster.listOpen().filter(({ node }) => workload.needs !== 'one' || !away.includes(node));
+  }
+
+  /** The open requests that can only be queued behind another one. */
+  #listQueued(): OpenCall[] {
+    const { workload, history } = this.#cluster;
+    const open = this.#listOpen();
+    return open.length === 0 ? [] : (workload.listNonBlocking?.(open, history()) ?? []);
+  }
+
+  /** A kind with an open request is the concern of the pause. */
+  #isOwed(kind: Kind): boolean {
+    return !kind.isServed && !this.#isLeftOut(kind) && ![...this.#calls].some((one) => one.kind === kind);
+  }
+
+  /** A kind that the cluster has served before is not left out, and one server may lack what another one has. */
+  #isLeftOut({ type, isServed, hasError10, refusals }: Kind): boolean {
+    if (isServed || !hasError10 || refusals < this.#cluster.servers.length) return false;
+    return !this.#cluster.history().some((one) => one.f === type && hasDefiniteResult(one));
+  }
+
+  #blameRefusals({ name, type }: Kind): Stall {
+    const { servers, limitMs, away } = this.#cluster;
+    const problem = `served no ${name} within ${limitMs / 1000} s after the last fault${describeAway(away)}`;
+    return { nodes: servers, problem, cause: { kind: 'unserved', type } };
+  }
+
+  #blameSilence(call: OpenCall): Stall {
+    const { limitMs, away, clientKind } = this.#cluster;
+    const { client, node, request } = call;
+    const when = `within ${limitMs / 1000} s on a calm network${describeAway(away)}. ${ADVICE[clientKind]}`;
+    const cause = { kind: 'missing-reply', call } as const;
+    return clientKind === 'chart'
+      ? { nodes: [client], problem: `did not complete its "${request.type}" ${when}`, cause }
+      : { nodes: [node], problem: `never replied to the "${request.type}" of ${client} ${when}`, cause };
+  }
+
+  /** A request whose client has given up may still block at the head of a node's queue. */
+  #mayWaitForAbandoned(): boolean {
+    const cluster = this.#cluster;
+    if (cluster.workload.mustWait === undefined) return false;
+    const unknown = operations(cluster.history(), false).filter(({ outcome }) => outcome === 'info');
+    const calls = unknown.map(({ invocation: { client, node, f, value } }) => ({
+      client: client!,
+      node: node!,
+      request: { ...(value as object), type: f },
+    }));
+    if (calls.length <= cluster.listOpen().length || !this.#blocks(calls)) return false;
+    this.#doubt ??= 'unknown outcome';
+    return true;
+  }
+
+  /**
+   * Whether one of these calls blocks after some linearization of the history. No open request has taken effect in it, or
+   * else two of them could excuse each other. Without faults, nor has any other request that got no reply.
+   */
+  #blocks(calls: readonly OpenCall[]): boolean {
+    const cluster = this.#cluster;
+    if (cluster.workload.mustWait === undefined) return false;
+    const history = cluster.history();
+    const open = cluster
+      .listOpen()
+      .map(({ client }) => history.findLast((one) => one.type === 'invoke' && one.client === client));
+    const excuse = cluster.workload.mustWait(calls, history, ({ invocation, completion }) => {
+      if (open.includes(invocation)) return false;
+      const hasReply = completion !== undefined && completion.error !== 'no reply';
+      return cluster.hadFaults || hasReply || cluster.hasLateReply(invocation.client!);
+    });
+    if (typeof excuse === 'string') this.#doubt = excuse;
+    this.hasExcused ||= excuse !== false;
+    return excuse !== false;
+  }
+}
+
+function nameKind({ request, variant }: UnaddressedCall): string {
+  return variant === undefined ? `"${request.type}"` : `"${request.type}" ${variant}`;
+}
