@@ -122,6 +122,10 @@ class Search<State> {
   /** The configuration with the most required operations so far. */
   longest: Configuration<State>;
   readonly #unknown: readonly RecordedOperation[];
+  /** For each unknown operation, the indexes of all that can replace it, including its own. */
+  #equals: readonly (readonly number[])[];
+  /** For each state, the groups of `#equals` that have one effect on it. Null once the groups are by client. */
+  #verified: Map<State, Set<readonly number[]>> | null = new Map();
   /** For each position, those from it on whose operations were invoked before the one at that position completed. */
   readonly #concurrent: number[][];
   readonly #model: SequentialModel<State>;
@@ -148,8 +152,14 @@ class Search<State> {
       for (let at = position; at >= 0 && completedAt(this.required[at]!) > invocation.index; at -= 1)
         this.#concurrent[at]!.push(position);
     }
-    this.longest = { position: 0, ahead: [], unknown: 0n, state: model.initial, last: null, score: 0 };
-    this.#schedule(this.longest, null, 0);
+    this.#equals = groupEquals(this.#unknown, () => null);
+    this.longest = this.#start();
+  }
+
+  #start(): Configuration<State> {
+    const first = { position: 0, ahead: [], unknown: 0n, state: this.#model.initial, last: null, score: 0 };
+    this.#schedule(first, null, 0);
+    return first;
   }
 
   /** The number of tasks after which a search gives up. */
@@ -191,6 +201,7 @@ class Search<State> {
   }
 
   #tryUnknown(before: Configuration<State>, index: number, score: number): void {
+    if (this.#dependsOnClient(before.state, this.#equals[index]!)) return this.#restartByClient();
     this.#scheduleUnknown(before, index);
     const operation = this.#unknown[index]!;
     const step = this.#model.apply(before.state, operation.invocation);
@@ -203,13 +214,40 @@ class Search<State> {
     );
   }
 
-  /** Schedules the latest unknown operation below this index that may come next. */
+  /** Whether equal requests of different clients have different effects on this state. */
+  #dependsOnClient(state: State, equals: readonly number[]): boolean {
+    if (this.#verified === null || equals.length === 1) return false;
+    const verified = this.#verified.get(state) ?? new Set();
+    if (verified.has(equals)) return false;
+    this.#verified.set(state, verified.add(equals));
+    const effects = equals.map(
+      (index) => this.#model.apply(state, this.#unknown[index]!.invocation)?.state ?? state,
+    );
+    return effects.some((effect) => effect !== effects[0]);
+  }
+
+  /** The model reads the clients, so the search so far may have skipped an operation that no other one replaces. */
+  #restartByClient(): void {
+    this.#verified = null;
+    this.#equals = groupEquals(this.#unknown, clientOf);
+    this.#seen.clear();
+    while (this.#queue.length > 0) this.#queue.pop();
+    this.longest = this.#start();
+  }
+
+  /**
+   * Schedules the latest unknown operation below this index that may come next. Of several equal ones, it takes only the
+   * latest, because the others can take its place at any later point.
+   */
   #scheduleUnknown(from: Configuration<State>, belowIndex: number): void {
     const next = this.required[from.position];
     const deadline = next === undefined ? (this.#unknown.at(-1)?.invocation.index ?? 0) : completedAt(next);
+    const isAvailable = (index: number) =>
+      this.#unknown[index]!.invocation.index <= deadline && !((from.unknown >> BigInt(index)) & 1n);
     for (let index = belowIndex - 1; index >= 0; index -= 1) {
+      if (!isAvailable(index) || this.#equals[index]!.some((other) => other > index && isAvailable(other)))
+        continue;
       const age = deadline - this.#unknown[index]!.invocation.index;
-      if (age < 0 || (from.unknown >> BigInt(index)) & 1n) continue;
       return this.#schedule(from, index, from.score - UNKNOWN_COST.base - UNKNOWN_COST.perEvent * age);
     }
   }
@@ -232,6 +270,22 @@ class Search<State> {
     byPlaced.set(key, [...earlier, unknown]);
     return true;
   }
+}
+
+/** For each operation, the indexes of all that have the same request and the same owner. Equal ones share their list. */
+function groupEquals(
+  all: readonly RecordedOperation[],
+  ownerOf: (operation: RecordedOperation) => string | null,
+): number[][] {
+  const groups = new Map<string, number[]>();
+  return all.map((operation, index) => {
+    const { f, key, value } = operation.invocation;
+    const text = JSON.stringify([ownerOf(operation), f, key, value]);
+    const group = groups.get(text) ?? [];
+    groups.set(text, group);
+    group.push(index);
+    return group;
+  });
 }
 
 function completedAt({ completion }: RecordedOperation): number {

@@ -369,8 +369,9 @@ export class ProcessRun {
       watchGoals: () => this.#watchGoals(),
       settle: (sinceMs) => this.#settle(sinceMs),
       readFinally: (members, recorder) => this.#readFinally(members, clients, recorder),
-      onStall: (stall) =>
-        this.#abandoned.aborted || this.#note('progress', stall.nodes.join(' '), stall.problem),
+      onStall: ({ nodes: names, problem, cause }) =>
+        this.#abandoned.aborted ||
+        this.#note(cause.kind === 'unsupported' ? 'workload' : 'progress', names.join(' '), problem),
     });
     for (const wait of this.#recovery.play()) {
       await waitFor(wait, this.#abandoned);

@@ -138,7 +138,7 @@ export class CalmLoad {
     const [type] = types;
     if (type !== undefined && !cluster.mayLeaveOut) {
       const problem = `served no "${type}", but replied with the error 10, "not supported", which Maelstrom rejects`;
-      return { nodes: cluster.servers, problem, cause: { kind: 'unserved', type } };
+      return { nodes: cluster.servers, problem, cause: { kind: 'unsupported', type } };
     }
     const doubt = this.#doubt && `progress was not fully checked, because ${DOUBTS[this.#doubt]}`;
     const waivers = [
@@ -201,6 +201,8 @@ export class CalmLoad {
         if (cluster.nowMs() >= deadlineMs) return this.#blameRefusals(kind);
         yield this.#backOff();
       }
+      // The step no longer applies.
+      if (this.#isOwed(kind)) this.#kinds.delete(kind.name);
     }
     return null;
   }

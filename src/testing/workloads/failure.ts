@@ -7,8 +7,8 @@ export type FailureCause =
   /** A property of the user's protocol or scenario, or an invariant of our own nodes, does not hold. */
   | { readonly kind: 'property'; readonly name: string }
   | { readonly kind: 'missing-reply'; readonly call: OpenCall }
-  /** No node serves the requests of this type. */
-  | { readonly kind: 'unserved'; readonly type: string }
+  /** No node serves the requests of this type. `unsupported`: the nodes reply with the error 10. */
+  | { readonly kind: 'unserved' | 'unsupported'; readonly type: string }
   /** Code has thrown. `origin` is the place, as the first frame of the stack. */
   | { readonly kind: 'error'; readonly origin: string }
   | { readonly kind: 'diverged' | 'growth' | 'malformed-reply' | 'nondeterminism' | 'unavailable' };
