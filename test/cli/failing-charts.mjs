@@ -36,6 +36,11 @@ export function withoutRead() {
   return protocol({ workload: 'broadcast', node });
 }
 
+export function refusing() {
+  const node = createMachine({ on: { generate: { actions: reply({ type: 'error', code: 11 }) } } });
+  return protocol({ workload: 'unique-ids', node });
+}
+
 /** Sends `finished`, but handles `done`. */
 export function misspelt() {
   const on = {

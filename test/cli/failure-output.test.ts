@@ -163,20 +163,17 @@ describe('a store that forgets a reply', () => {
     return { text, steps, logs: log.mock.calls.map((values) => format(...values)) };
   }
 
-  it.each([
-    ['the load', 30, 'never replied'],
-    ['the recovery', 0, 'did not reply'],
-  ])('has two steps, and their log lines, if %s meets the bug', async (_, rate, problem) => {
+  it.each([30, 0])('has two steps, and their log lines, at a rate of %i', async (rate) => {
     const { text, steps, logs } = await forget('cas_ok', rate);
-    expect(text).toContain(`Seed 1 FAILED (before shrinking): n1 ${problem}`);
+    expect(text).toContain('Seed 1 FAILED (before shrinking): n1 never replied');
     expect(steps.map(([, , type]) => type)).toEqual(['write', 'cas']);
     expect(logs).toEqual(steps.map(([, time, type]) => `[${time} n1] got ${type}`));
     expect(text).toMatch(/^reply\(\) at charts.mjs:\d+.* never ran/m);
   });
 
   it('does not list each retry of a hang', async () => {
-    const { text, steps } = await forget('write_ok', 0);
-    expect(steps.filter(([, , type]) => type === 'write')).toHaveLength(3);
+    const text = await simulate('refusing()', '--nodes 1 --rate 0');
+    expect(text.match(/n1 {2}generate/g)!.length).toBeLessThan(10);
     expect(text).toMatch(/\d+ steps are like those above/);
   });
 

@@ -168,17 +168,16 @@ class Describer {
   /** @param showsPending whether timers and messages matter, as they do if the cluster hangs */
   describeEnd(showsPending: boolean): string[] {
     const run = this.#run;
-    const states = [...run.cluster.names, ...run.clients.listOpen().map(({ client }) => client)].map(
-      (name) => {
-        const timers = showsPending ? (run.timers.get(name)?.keys() ?? []) : null;
-        return describeNode(
-          this.#labelOf(name),
-          this.#snapshots.get(name) ?? NOTHING,
-          this.#down.has(name),
-          timers,
-        );
-      },
-    );
+    const busy = [...run.clients.charts].flatMap(([name, { open }]) => (open ? name : []));
+    const states = [...run.cluster.names, ...busy].map((name) => {
+      const timers = showsPending ? (run.timers.get(name)?.keys() ?? []) : null;
+      return describeNode(
+        this.#labelOf(name),
+        this.#snapshots.get(name) ?? NOTHING,
+        this.#down.has(name),
+        timers,
+      );
+    });
     if (!showsPending) return states;
     const sent = run.log.flatMap((event) => event.sent);
     return [

@@ -3,6 +3,7 @@ import { expect, it } from 'vitest';
 import type { HistoryEvent, Json } from '../../../src/testing/histories/history.ts';
 import { operations, type RecordedOperation } from '../../../src/testing/histories/operations.ts';
 import {
+  canEndIn,
   checkSequential,
   type Result,
   type SequentialModel,
@@ -23,6 +24,21 @@ const QUEUE: SequentialModel<string> = {
   describe: (state) => `the state ${state}`,
 };
 
+/** The same queue, but an empty one takes only pushes of client c0, and a pop of c1 removes the last item. */
+const PERSONAL_QUEUE: SequentialModel<string> = {
+  ...QUEUE,
+  apply(state, invocation) {
+    const { f, client } = invocation;
+    const items: Json[] = JSON.parse(state);
+    if (f === 'push' && items.length === 0 && client !== 'c0') return { state, result: { type: 'push_ok' } };
+    if (f !== 'pop' || client !== 'c1') return QUEUE.apply(state, invocation);
+    return {
+      state: JSON.stringify(items.slice(0, -1)),
+      result: { type: 'pop_ok', item: items.at(-1) ?? null },
+    };
+  },
+};
+
 type Shape = {
   operations: number;
   clients: number;
@@ -32,7 +48,7 @@ type Shape = {
 };
 
 /** Each operation takes effect at some moment while it is open, so only its wrong results make a history illegal. */
-function generate(seed: number, shape: Shape): HistoryEvent[] {
+function generate(seed: number, shape: Shape, model = QUEUE): HistoryEvent[] {
   const prng = new Prng(seed);
   const events: HistoryEvent[] = [];
   const add = (event: Omit<HistoryEvent, 'index' | 'timeMs'>) => {
@@ -48,7 +64,9 @@ function generate(seed: number, shape: Shape): HistoryEvent[] {
       begun += 1;
       const f = prng.pick(['push', 'push', 'pop', 'pop', 'take']);
       const value = f === 'push' ? { item: begun % (shape.items ?? Number.MAX_SAFE_INTEGER) } : {};
-      open.set(client, { invocation: add({ process: begun, type: 'invoke', f, value }) });
+      open.set(client, {
+        invocation: add({ process: begun, type: 'invoke', f, value, client: `c${client}` }),
+      });
       continue;
     }
     const { process, f } = call.invocation;
@@ -56,7 +74,7 @@ function generate(seed: number, shape: Shape): HistoryEvent[] {
       add({ process, type: 'info', f });
       open.delete(client);
     } else if (call.result === undefined) {
-      const step = QUEUE.apply(state, call.invocation);
+      const step = model.apply(state, call.invocation);
       state = step?.state ?? state;
       call.result = step?.result;
       if (step !== null) continue;
@@ -73,34 +91,45 @@ function generate(seed: number, shape: Shape): HistoryEvent[] {
 }
 
 /** Tries every order, without remembering or skipping anything. */
-function isLinearizable(left: readonly RecordedOperation[], state: string): boolean {
+function isLinearizable(
+  left: readonly RecordedOperation[],
+  model: SequentialModel<string>,
+  state = model.initial,
+): boolean {
   const required = left.filter(({ outcome }) => outcome === 'ok');
   if (required.length === 0) return true;
   return left.some((operation) => {
     if (required.some(({ completion }) => completion!.index < operation.invocation.index)) return false;
-    const step = operation.outcome === 'fail' ? null : QUEUE.apply(state, operation.invocation);
+    const step = operation.outcome === 'fail' ? null : model.apply(state, operation.invocation);
     if (step === null) return false;
     const fits = JSON.stringify(step.result) === JSON.stringify(operation.completion?.value);
     const others = left.filter((other) => other !== operation);
-    return (fits || operation.outcome === 'info') && isLinearizable(others, step.state);
+    return (fits || operation.outcome === 'info') && isLinearizable(others, model, step.state);
   });
 }
 
-it('agrees with a search through all orders', () => {
+it.each([
+  ['ignores', QUEUE],
+  ['reads', PERSONAL_QUEUE],
+])('agrees with a search through all orders if the model %s the clients', (_, model) => {
   const verdicts = { ok: 0, illegal: 0, unknown: 0 };
   fc.assert(
     fc.property(fc.nat(), fc.integer({ min: 1, max: 4 }), (seed, clients) => {
-      const events = generate(seed, {
-        operations: 9,
-        clients,
-        unknownShare: 0.25,
-        wrongShare: 0.3,
-        items: 3,
-      });
-      const { verdict, operations: count } = checkSequential(events, QUEUE);
+      const events = generate(
+        seed,
+        {
+          operations: 9,
+          clients,
+          unknownShare: 0.4,
+          wrongShare: 0.3,
+          items: 2,
+        },
+        model,
+      );
+      const { verdict, operations: count } = checkSequential(events, model);
       verdicts[verdict] += 1;
       if (count > 0)
-        expect(verdict).toBe(isLinearizable(operations(events, false), QUEUE.initial) ? 'ok' : 'illegal');
+        expect(verdict).toBe(isLinearizable(operations(events, false), model) ? 'ok' : 'illegal');
     }),
     { numRuns: 1000 * MORE },
   );
@@ -114,6 +143,23 @@ it('decides most long histories of a queue with some unknown outcomes, and refus
   });
   expect(verdicts).not.toContain('illegal');
   expect(verdicts.filter((verdict) => verdict === 'ok').length).toBeGreaterThanOrEqual(8);
+});
+
+it('tries only one of several equal operations of unknown outcome', () => {
+  const pushes = Array.from(
+    { length: 40 },
+    (_, index): HistoryEvent => ({
+      index,
+      timeMs: 0,
+      process: index,
+      client: `c${index}`,
+      type: 'invoke',
+      f: 'push',
+      value: { item: 1 },
+    }),
+  );
+  // No subset of the pushes fits, and the search must rule out all of them.
+  expect(canEndIn(operations(pushes, false), QUEUE, (state) => state.includes('2'))).toBe(false);
 });
 
 function inSequence(...calls: readonly (readonly [f: string, value: Json, result: Json])[]): HistoryEvent[] {

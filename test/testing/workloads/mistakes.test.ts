@@ -1,20 +1,19 @@
 import { describe, expect, it } from 'vitest';
 import { type AnyEventObject, assign, createMachine, enqueueActions, raise } from 'xstate';
-import { always, protocol, reply, rpc, send } from '../../../src/maelstrom/protocol/index.ts';
+import { always, protocol, reply, send } from '../../../src/maelstrom/protocol/index.ts';
 import { readNemesis } from '../../../src/testing/faults/grammar.ts';
 import { check } from '../../../src/testing/model-check/check.ts';
 import { shrinkFailure } from '../../../src/testing/shrink/index.ts';
 import { ProtocolRun } from '../../../src/testing/simulator/protocol-run.ts';
 import { optionsFor, summarizeProtocol } from '../../../src/testing/simulator/read-options.ts';
 import { RECOVERY_RULE } from '../../../src/testing/workloads/progress.ts';
-import { SOAK } from '../../support/more.ts';
 import { findFailure } from './campaign.ts';
 
 type Respond = (body: AnyEventObject, request?: AnyEventObject) => void;
 /** Serves a request, and may change its copy of the data. */
 type Serve<Data> = (data: Data, request: AnyEventObject, respond: Respond, node: string) => void;
 
-/** @param hasHeartbeat the nodes have timers and messages, so that any single reply might be lost to an election */
+/** @param hasHeartbeat the nodes have timers and messages, so that `check` takes each state for one after faults */
 function chartOf<Data>(data: Data, types: readonly string[], serve: Serve<Data>, hasHeartbeat = false) {
   const actions = enqueueActions(({ context, event, enqueue }) => {
     const copy = structuredClone(context.data);
@@ -46,10 +45,10 @@ const RELIABLE = { lossy: false, duplicating: false };
 describe('a store', () => {
   const BRANCHES = ['new write', 'write', 'missing read', 'read', 'missing cas', 'wrong cas', 'cas'];
 
-  /** Only the owner of a key serves it, and the other nodes ignore its requests. */
-  function store(flaw: string, hasHeartbeat: boolean, ownerOf = (_key: number) => 'n2') {
+  /** Only the owner of a key serves it, and the other nodes refuse its requests, or ignore them. */
+  function store(flaw: string, hasHeartbeat: boolean, ownerOf = (_key: number) => 'n2', ignores = false) {
     const serve: Serve<Record<number, number>> = (values, { type, key, value, from, to }, respond, node) => {
-      if (node !== ownerOf(key)) return;
+      if (node !== ownerOf(key)) return ignores ? undefined : respond({ type: 'error', code: 11 });
       if (type === 'cas' && flaw.startsWith('error'))
         return respond({ type: 'error', code: Number(flaw.slice(-2)) });
       const take = (branch: string, body: AnyEventObject, isUpdate: boolean) => {
@@ -82,19 +81,30 @@ describe('a store', () => {
   );
 
   it.each(BRANCHES)('that forgets the reply to a %s fails without load', (branch) => {
-    expect(findFailure(store(`reply to ${branch}`, true), 1, IDLE)).toMatch(/served no|did not reply to/);
+    expect(findFailure(store(`reply to ${branch}`, true), 1, IDLE)).toContain('n2 never replied');
   });
 
   it('may refuse every cas as not supported, but not as temporarily unavailable', () => {
     expect(findFailure(store('error 10', true), 1, CALM)).toBeNull();
-    expect(findFailure(store('error 11', true), 1, CALM)).toBe('no "cas" succeeded');
+    expect(findFailure(store('error 11', true), 1, CALM)).toContain('served no "cas"');
   });
 
   it('that never compares fails under the load of one client', () => {
-    const withoutProbes = { ...store('comparison', false, () => 'n1'), safetyOnly: true };
-    expect(findFailure(withoutProbes, 1, { ...CALM, nodes: 1, concurrency: 1, seconds: 5 })).toContain(
+    const withoutScenario = { ...store('comparison', false, () => 'n1'), safetyOnly: true };
+    expect(findFailure(withoutScenario, 1, { ...CALM, nodes: 1, concurrency: 1, seconds: 5 })).toContain(
       'NOT LINEARIZABLE',
     );
+  });
+
+  it('must serve each kind, although it may ignore requests', () => {
+    const deaf = { ...store('none', false, () => 'n4', true), mayIgnoreRequests: true };
+    expect(findFailure(deaf, 1, CALM)).toContain('served no');
+    expect(check(deaf).verdict).not.toBe('holds');
+  });
+
+  it('must serve the keys of each shard', () => {
+    const withoutShard = store('none', false, (key) => `n${key + 2}`);
+    expect(findFailure(withoutShard, 1, { ...CALM, keys: 3 })).toContain('served no "read" of key 2');
   });
 
   describe.each([false, true])('with heartbeats: %s,', (hasHeartbeat) => {
@@ -105,8 +115,11 @@ describe('a store', () => {
     it.each([
       ['followers', () => 'n2'],
       ['other shards', (key: number) => `n${(key % 3) + 1}`],
-    ])('passes although %s ignore requests', (_, ownerOf) => {
-      const right = store('none', hasHeartbeat, ownerOf);
+    ])('passes although %s ignore requests, if it declares that', (_, ownerOf) => {
+      const undeclared = store('none', hasHeartbeat, ownerOf, true);
+      expect(check(undeclared, { nodes: 2 }).property).toBe(RECOVERY_RULE);
+      expect(findFailure(undeclared, 1)).toContain('never replied');
+      const right = { ...undeclared, mayIgnoreRequests: true };
       expect(check(right, { nodes: 2 })).toMatchObject({ property: null, complete: true });
       expect(findFailure(right, 2, { ...CALM, keys: 2 })).toBeNull();
       expect(findFailure(right, 3)).toBeNull();
@@ -178,7 +191,7 @@ describe('a semaphore', () => {
 });
 
 it.each(['its start', 'its first request'])(
-  'a node may ignore requests during a handshake at %s',
+  'a node that ignores requests during a handshake at %s must declare that',
   (moment) => {
     const hello = send('n1', { type: 'hello' });
     const node = createMachine({
@@ -201,28 +214,10 @@ it.each(['its start', 'its first request'])(
       ],
       properties: [always('anything', () => true)],
     });
-    expect(check(joining, { nodes: 2 }).verdict).toBe('holds');
+    expect(check(joining, { nodes: 2 }).property).toBe(RECOVERY_RULE);
+    expect(check({ ...joining, mayIgnoreRequests: true }, { nodes: 2 }).verdict).toBe('holds');
   },
 );
-
-it('a node may ignore requests while it calls a service at its start', () => {
-  const node = createMachine({
-    initial: 'starting',
-    states: {
-      starting: { invoke: { src: rpc, input: { dest: 'lin-tso', body: { type: 'ts' } }, onDone: 'serving' } },
-      serving: { on: { print: { actions: reply({ type: 'print_ok' }) } } },
-    },
-  });
-  const starting = protocol({
-    node,
-    workload: { operations: [{ type: 'print' }] },
-    requests: [['n1', { type: 'print' }]],
-    properties: [always('anything', () => true)],
-  });
-  const { verdict, text } = check(starting, { nodes: 1 });
-  expect(verdict).toBe('holds');
-  expect(text).toContain('a request got no reply, but its node may have been a follower, or still starting');
-});
 
 describe('a server that ignores requests while it is busy', () => {
   const respond = reply(
@@ -247,35 +242,56 @@ describe('a server that ignores requests while it is busy', () => {
 
   it('fails the check', () => expect(check(busy).property).toBe(RECOVERY_RULE));
 
-  it('gets a shrunk run, although the checker of echo reports the missing reply once the faults are gone', () => {
+  it('gets a shrunk run with only the two requests that meet', () => {
     const options = optionsFor({ fixed: { protocol: summarizeProtocol(busy) } }, 2);
-    const { failure } = new ProtocolRun(busy, options).run();
-    expect(failure).toContain('never replied');
-    expect(shrinkFailure(busy, options, failure!).shrunk?.failure).toContain('not every request came back');
+    const { failure, cause } = new ProtocolRun(busy, options).run();
+    expect(cause).toMatchObject({ kind: 'missing-reply', call: { node: 'n1', request: { type: 'echo' } } });
+    const { shrunk } = shrinkFailure(busy, options, failure!);
+    expect(
+      shrunk!
+        .create(null)
+        .run()
+        .history.filter(({ type }) => type === 'invoke'),
+    ).toHaveLength(2);
   });
 });
 
-it.each([
-  ['n2', 'silently'],
-  ['n3', 'silently'],
-  ['n2', 'with a note'],
-])('a follower may ignore requests through %s %s until it knows the leader', (entry, manner) => {
-  const serve: Serve<{ hasLeader: boolean; wasAsked?: true }> = (data, event, respond, node) => {
-    const request = event.request ?? event;
-    if (event.type === 'announce') data.hasLeader = true;
-    else if (node === 'n3') respond({ type: 'forward', request }, { type: '', src: 'n2' });
-    else if (node === 'n1' || data.hasLeader) respond({ type: 'print_ok' }, request);
-    else if (manner === 'with a note') data.wasAsked = true;
-    if (node === 'n1') respond({ type: 'announce' }, { type: '', src: 'n2' });
+describe('after faults, a missing reply', () => {
+  /** The node ignores requests for this time after each restart. */
+  const warmingUp = (delayMs: number) => {
+    const node = createMachine({
+      context: ({ input }: { input: { stored: { starts?: number } } }) => ({
+        starts: (input.stored.starts ?? 0) + 1,
+      }),
+      initial: 'starting',
+      states: {
+        starting: {
+          always: {
+            guard: ({ context }: { context: { starts: number } }) => context.starts === 1,
+            target: 'serving',
+          },
+          after: { [delayMs]: 'serving' },
+        },
+        serving: { on: { print: { actions: reply({ type: 'print_ok' }) } } },
+      },
+    } as object);
+    return protocol({
+      roles: { server: { node, durable: ['starts'] } },
+      workload: { operations: [{ type: 'print' }] },
+      requests: [['n1', { type: 'print' }]],
+      properties: [always('anything', () => true)],
+    } as never);
   };
-  const announcing = protocol({
-    node: chartOf({ hasLeader: false }, ['print', 'forward', 'announce'], serve),
-    network: RELIABLE,
-    workload: { operations: [{ type: 'print' }] },
-    requests: ['n1', entry].map((node) => [node, { type: 'print' }] as const),
-    properties: [always('anything', () => true)],
+
+  it.each([
+    [20_000, null],
+    [100_000, RECOVERY_RULE],
+  ])('counts only if it happens again after the time to recover: a start of %i ms', (delayMs, property) => {
+    expect(check(warmingUp(delayMs), { crashes: 1 }).property).toBe(property);
+    expect(findFailure(warmingUp(delayMs), 1, { ...CALM, nemesis: readNemesis('kill@3') })).toEqual(
+      property && expect.stringContaining('never replied'),
+    );
   });
-  expect(check(announcing).verdict).toBe('holds');
 });
 
 it.each([1, Number.POSITIVE_INFINITY])(
@@ -321,8 +337,8 @@ describe('several servers whose requests have no key and never repeat', () => {
       properties: [always('anything', () => true)],
     });
 
-  it('must not forget one', () => {
-    const forgetful = printer((_job, _node, received) => received !== 2);
+  it('must not forget one now and then', () => {
+    const forgetful = printer((_job, _node, received) => received % 2 === 1);
     expect(findFailure(forgetful, 1, CALM)).toContain('never replied to the "print"');
     expect(check(forgetful).property).toBe(RECOVERY_RULE);
   });
@@ -331,7 +347,7 @@ describe('several servers whose requests have no key and never repeat', () => {
     const node = chartOf({ received: 0 }, ['print', 'forward'], (data, event, respond) => {
       if (event.type === 'print') return respond({ type: 'forward', event }, { type: '', src: 'n1' });
       data.received += 1;
-      if (!forgets || data.received !== 15) respond({ type: 'print_ok' }, event.event);
+      if (!forgets || data.received % 15 !== 0) respond({ type: 'print_ok' }, event.event);
     });
     const { workload, properties } = printer(() => true);
     const forwarding = protocol({ node, workload, properties, network: { lossy: false } } as never);
@@ -340,15 +356,14 @@ describe('several servers whose requests have no key and never repeat', () => {
   });
 
   describe('that reply only to the latest request of each client', () => {
-    const sessions = (forgottenId?: number) => {
+    const sessions = () => {
       const serve: Serve<Record<string, number>> = (latest, event, respond) => {
         const { type, src, msg_id, request } = event;
         if (type === 'print') {
           latest[src] = Math.max(latest[src] ?? 0, msg_id);
           respond({ type: 'forward', request: event }, { type: '', src: 'n1' });
         } else if (type === 'forward') respond({ type: 'done', request });
-        else if (latest[request.src] === request.msg_id && request.msg_id !== forgottenId)
-          respond({ type: 'print_ok' }, request);
+        else if (latest[request.src] === request.msg_id) respond({ type: 'print_ok' }, request);
       };
       const { workload, properties } = printer(() => true);
       const node = chartOf({}, ['print', 'forward', 'done'], serve);
@@ -358,19 +373,13 @@ describe('several servers whose requests have no key and never repeat', () => {
     it.each(['late:0.1', 'partition@1'])('pass under %s', (faults) => {
       expect(findFailure(sessions(), 3, { ...CALM, seconds: 5, nemesis: readNemesis(faults) })).toBeNull();
     });
-
-    it.runIf(SOAK)('fail with a shrunk run if they forget a reply between two faults', () => {
-      const forgetful = sessions(30);
-      const fixed = { protocol: summarizeProtocol(forgetful) };
-      const nemesis = readNemesis('partition@0.3');
-      const options = { ...optionsFor({ fixed }, 4), ...CALM, seconds: 8, nemesis };
-      const { failure } = new ProtocolRun(forgetful, options).run();
-      expect(shrinkFailure(forgetful, options, failure!).shrunk?.failure).toContain('never replied');
-    });
   });
 
-  it('may ignore those of another shard', () => {
-    const sharded = printer((job, node) => (job % 5 === 2) === (node === 'n2'));
+  it('may ignore those of another shard, if they declare that', () => {
+    const sharded = {
+      ...printer((job, node) => (job % 5 === 2) === (node === 'n2')),
+      mayIgnoreRequests: true,
+    };
     expect(findFailure(sharded, 5, CALM)).toBeNull();
     expect(check(sharded).verdict).toBe('holds');
   });
@@ -391,6 +400,7 @@ describe('a node that replies only after the timeout of its client', () => {
 
   it('passes if it serves the request', () => {
     expect(findFailure(slow({ type: 'flush_ok' }), 2, CALM)).toBeNull();
+    expect(findFailure({ ...slow({ type: 'flush_ok' }), mayIgnoreRequests: true }, 1, CALM)).toBeNull();
     expect(check(slow({ type: 'flush_ok' })).verdict).toBe('holds');
   });
 
@@ -426,7 +436,7 @@ describe('a workload without a model', () => {
   });
 
   it('requires replies', () => {
-    expect(findFailure(stack('forgets'), 10)).toContain('did not reply to a "pop"');
+    expect(findFailure(stack('forgets'), 10)).toContain('never replied to the "pop"');
   });
 
   it('reaches a role that serves only a later operation', () => {
@@ -435,6 +445,7 @@ describe('a workload without a model', () => {
     });
     const shop = protocol({
       roles: { auth: roleFor('login'), shop: roleFor('buy') },
+      mayIgnoreRequests: true,
       workload: {
         operations: [({ replies }) => ({ type: replies.at(-1)?.type === 'login_ok' ? 'buy' : 'login' })],
       },
@@ -510,5 +521,7 @@ it('the model checker passes nodes that each take only one request, as long as o
     data.isUsed = true;
   });
   const requests = [3, 4].map((key) => [`n${key}`, { type: 'write', key, value: 1 }]);
-  expect(check(protocol({ node, workload: 'lin-kv', requests } as never)).verdict).toBe('holds');
+  expect(
+    check(protocol({ node, workload: 'lin-kv', requests, mayIgnoreRequests: true } as never)).verdict,
+  ).toBe('holds');
 });

@@ -37,7 +37,8 @@ const DEAF: typeof HANGS = {
 };
 
 const run = openProject('hang.mjs');
-const PROGRESS = /served no|replied to no|did not complete|never happen|did not stay|missing-echo/;
+const PROGRESS =
+  /served no|never replied|replied to no|did not complete|never happen|did not stay|missing-echo/;
 
 it('every example that claims progress has a hang', () => {
   const examples = readdirSync('examples/protocols').flatMap((file) => /(.*)\.ts$/.exec(file)?.[1] ?? []);

@@ -36,22 +36,67 @@ describe.each(COMMANDS)('%s', (command) => {
     // A client without a chart gives up its release, and may then not send another one.
     it.runIf(hasChart || command === 'check')('requires that the holder can release it', async () => {
       expect(await judge(command, `lock(${hasChart}, { isDeafToRelease: true })`)).toMatchObject(
-        failing(/(did not complete its|served no) "(release|acquire)"/),
+        failing(/(did not complete its|never replied to the) "release"/),
       );
     });
   });
 
-  it('lets a probe use only the replies of its own client', async () => {
+  it('fails a busy node that drops requests, although it has a timer, and names both ways to allow that', async () => {
+    expect(await judge(command, 'gateway(false)', 'n1,n2')).toMatchObject(
+      failing(/n2 never replied to the "\w+".*mayIgnoreRequests: true, or add a client chart/),
+    );
+  });
+
+  it('passes a busy node that refuses requests', async () => {
+    expect(await judge(command, 'gateway(true)', 'n1,n2')).toMatchObject({ status: 0 });
+  });
+
+  it('lists missing replies as not checked if the protocol declares them', async () => {
+    expect(await judge(command, 'gateway(false, { mayIgnoreRequests: true })', 'n1,n2')).toMatchObject(
+      passing('missing replies were allowed'),
+    );
+  });
+
+  it('fails a batch that is flushed only when it is full', async () => {
+    expect(await judge(command, 'batches(true)')).toMatchObject({ status: 0 });
+    expect(await judge(command, 'batches(false)')).toMatchObject(failing('never replied to the "log"'));
+  });
+
+  it('takes any definite reply for service if the workload has no model', async () => {
+    expect(await judge(command, 'shop(14)')).toMatchObject({ status: 0 });
+    expect(await judge(command, 'shop(0)')).toMatchObject(failing('served no "book"'));
+    expect(await judge(command, 'shop(null)')).toMatchObject(failing('never replied to the "book"'));
+  });
+
+  it('lets a request wait behind one that blocks', async () => {
+    expect(await judge(command, 'fairSemaphore()')).toMatchObject({ status: 0 });
+    expect(await judge(command, "fairSemaphore('no wakeup')")).toMatchObject(
+      failing('did not complete its "acquire"'),
+    );
+  });
+
+  it('reports a violation of safety that the load after the faults meets', async () => {
+    expect(await judge(command, "fairSemaphore('no limit')")).toMatchObject(
+      failing(/^FAILED.*linearizable/im),
+    );
+    expect(await judge(command, 'overflow()')).toMatchObject(failing(/^FAILED.*the count is low/m));
+  });
+
+  it('takes no error but 10 for a kind that is left out', async () => {
+    expect(await judge(command, 'storeWithoutCas(14)')).toMatchObject(failing('served no "cas"'));
+  });
+
+  it('lets a client use only its own replies', async () => {
     expect(await judge(command, 'tickets(false)')).toMatchObject({ status: 0 });
   });
 
   it('requires a kind of operation that only follows another one', async () => {
-    expect(await judge(command, 'tickets(true)')).toMatchObject(failing('n1 served no "finish"'));
+    expect(await judge(command, 'tickets(true)')).toMatchObject(failing('n1 never replied to the "finish"'));
   });
 
   it('requires each of the operations that share a type', async () => {
     expect(await judge(command, 'sharedType(true)')).toMatchObject({ status: 0 });
-    expect(await judge(command, 'sharedType(false)')).toMatchObject(failing('served no "op" from item 2'));
+    expect(await judge(command, 'sharedType(false)')).toMatchObject(failing('served no "op"'));
   });
 
   it('requires each kind of operation again, unless the protocol claims only safety', async () => {
@@ -73,6 +118,14 @@ describe.each(COMMANDS)('%s', (command) => {
   });
 });
 
+it.each([
+  ['check', passing('"cas" was not required')],
+  ['sim', passing('"cas" was not required')],
+  ['test', failing('served no "cas", but replied with the error 10')],
+] as const)('%s with a store that leaves cas out', async (command, result) => {
+  expect(await judge(command, 'storeWithoutCas(10)')).toMatchObject(result);
+});
+
 it.each([false, true])(
   'check does not blame a lost reply if the nodes cannot lose one; they exchange messages: %s',
   async (greets) => {
@@ -87,7 +140,9 @@ describe('a request without a reply', () => {
   const DOUBT = 'progress was not fully checked, because an operation either hangs or waits for a request';
 
   it('excuses no hang in a run of check that has lost no message', async () => {
-    expect(await judge('check', 'forwardedLock(false)')).toMatchObject(failing('served no "acquire"'));
+    expect(await judge('check', 'forwardedLock(false)')).toMatchObject(
+      failing('never replied to the "acquire"'),
+    );
   });
 
   it('limits the verdict of check if a message may be lost, and only then', async () => {
@@ -103,7 +158,9 @@ describe('a request without a reply', () => {
     run('sim', call, `--test-count 2 --nemesis ${nemesis}@5 --time-limit 3 --rate 20`);
 
   it('excuses no hang in sim if the faults cannot have reached it', async () => {
-    expect(await simulate('semaphore(true)', 'partition')).toMatchObject(failing('served no "take"'));
+    expect(await simulate('semaphore(true)', 'partition')).toMatchObject(
+      failing('never replied to the "take"'),
+    );
     expect(await simulate('semaphore(false)', 'partition')).toMatchObject({
       status: 0,
       text: expect.not.stringMatching(/not fully checked|inconclusive/),
@@ -117,7 +174,7 @@ describe('a request without a reply', () => {
 
 describe.each(['check', 'sim'] as const)('%s keeps each tolerated node away', (command) => {
   it.each([
-    ['from a service', 'echo(?, { tolerates: 1 })', 2, /served no "echo".* while n1 was away/],
+    ['from a service', 'echo(?, { tolerates: 1 })', 2, /never replied to the "echo".* while n1 was away/],
     ['from nodes that must converge', 'gossip(?)', 1, /n1 {2}goes down|did not converge, while n1 was away/],
     [
       'from the goals of a protocol without a workload',
@@ -137,7 +194,7 @@ describe.each(['check', 'sim'] as const)('%s keeps each tolerated node away', (c
 it('test keeps a tolerated node away from real processes', async () => {
   const options = '--nodes n1,n2 --time-limit 0.3 --rate 20 --recovery-timeout 1 --test-count 8';
   expect(await run('test', 'echo(true, { tolerates: 1 })', options)).toMatchObject(
-    failing(/n2 served no "echo".* while n1 was away/),
+    failing(/n2 never replied to the "echo".* while n1 was away/),
   );
 });
 
@@ -182,6 +239,7 @@ it.each([
   ["{ tolerates: 'half' }", "a whole number from 0, or 'minority'"],
   ['{ tolerates: 1, safetyOnly: true }', 'has both "safetyOnly" and "tolerates"'],
   ["{ safetyOnly: 'yes' }", 'it takes true or false'],
+  ['{ mayIgnoreRequests: 1 }', '"mayIgnoreRequests" of protocol() is not valid'],
   ['{ assuming: true }', '"assuming" of protocol() is not valid'],
 ])('the options %s are refused', async (options, message) => {
   expect(await run('check', `echo(false, ${options})`)).toMatchObject({

@@ -1,56 +1,56 @@
 import { describe, expect, it, vi } from 'vitest';
 import { assign, createMachine } from 'xstate';
 import { protocol, reply } from '../../../src/maelstrom/protocol/index.ts';
-import { type ProbedCluster, ProgressCheck, RECOVERY_RULE } from '../../../src/testing/workloads/progress.ts';
+import { type CalmCluster, CalmLoad } from '../../../src/testing/workloads/calm-load.ts';
+import { RECOVERY_RULE } from '../../../src/testing/workloads/progress.ts';
 import { Recorder } from '../../../src/testing/workloads/recorder.ts';
 import { workloadOf } from '../../../src/testing/workloads/user-protocol.ts';
 import type { Doubt } from '../../../src/testing/workloads/workload.ts';
+import { Prng } from '../../../src/util/prng.ts';
 
 /** Judges one node that refuses every request. */
 function judgeRefusals(mustWait: (nowMs: number) => boolean | Doubt) {
   let nowMs = 0;
-  const probe = { request: { type: 'add' }, operation: { f: 'add', value: null } };
+  const call = { node: 'n1', request: { type: 'add' }, operation: { f: 'add', value: null } };
   const cluster = {
     workload: { needs: 'majority', mustWait: () => mustWait(nowMs) },
-    hasLateReply: () => false,
-    clients: { listProbes: () => [probe] },
     servers: ['n1'],
     away: [],
     limitMs: 30_000,
-    extraProbes: [],
+    bursts: { count: 1, ticks: 1, shares: [1], clients: 1 },
+    prng: new Prng(1),
+    listIdle: () => [0],
+    drawCall: () => call,
     nowMs: () => nowMs,
     isOver: () => false,
-    reserveClient: () => 0,
-    begin: () => ({ name: 'c1', outcome: () => ({ type: 'fail', error: 11 }) }),
+    begin: () => ({ name: 'c1', outcome: () => ({ type: 'fail', error: 'code 11' }) }),
     listOpen: () => [],
     history: () => [],
-    findQuietPeriod: () => null,
-  } as unknown as ProbedCluster;
-  const waiting = new ProgressCheck(cluster).judge(RECOVERY_RULE);
+  } as unknown as CalmCluster;
+  const waiting = new CalmLoad(cluster).judge(RECOVERY_RULE);
   for (let step = waiting.next(); ; step = waiting.next()) {
     if (step.done) return step.value;
     nowMs += step.value.ms;
   }
 }
 
-it('searches the history for an excuse only after the first round, and at the deadline', () => {
+it('searches the history for an excuse only after the first burst, and at the deadline', () => {
   const mustWait = vi.fn(() => false);
   expect(judgeRefusals(mustWait)).toMatchObject({ problem: expect.stringContaining('served no "add"') });
   expect(mustWait).toHaveBeenCalledTimes(2);
 });
 
-it('accepts an excuse that arises after the first round', () => {
-  expect(judgeRefusals((nowMs) => nowMs > 5000)).toMatchObject({ status: 'held' });
+it('accepts an excuse that arises after the first burst', () => {
+  expect(judgeRefusals((nowMs) => nowMs > 5000)).toMatchObject([{ status: 'held' }]);
 });
 
 it.each([
   ['unknown outcome', 'a request of unknown outcome'],
   ['search limit', 'too many operations overlap'],
 ] as const)('does not count an excuse as held if it has the doubt "%s"', (doubt, reason) => {
-  expect(judgeRefusals(() => doubt)).toMatchObject({
-    status: 'limited',
-    text: expect.stringContaining(reason),
-  });
+  expect(judgeRefusals(() => doubt)).toMatchObject([
+    { status: 'limited', text: expect.stringContaining(reason) },
+  ]);
 });
 
 describe('a read that blocks while a sum is 0', () => {
@@ -82,7 +82,7 @@ describe('a read that blocks while a sum is 0', () => {
       if (process >= unanswered.length)
         recorder.ended(process, call, { type: 'ok', value: { type: `${operation.f}_ok` } });
     }
-    const read = { client: 'c1', request: { type: 'read' } };
+    const read = { client: 'c1', node: 'n1', request: { type: 'read' } };
     return workload.mustWait!([read], recorder.events, () => mayTakeEffect);
   }
 

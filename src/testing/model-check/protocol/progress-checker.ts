@@ -48,7 +48,7 @@ const ALLOWANCE = { share: 0.05, atEnd: 18_000 };
  * The minimum allowance after a complete search. It is larger, because sampling can miss a hang that depends on
  * specific data.
  */
-const COMPLETE_SEARCH_ALLOWANCE = { share: 0.4, most: 100_000 };
+const COMPLETE_SEARCH_ALLOWANCE = { share: 1, most: 100_000 };
 const RANDOM_RUNS = { count: 100, steps: 200 };
 /** A run without faults needs a goal, but only the replies count. */
 const NO_GOAL = eventually(RECOVERY_RULE, () => true);

@@ -99,7 +99,7 @@ export class Reactions {
   readonly choices = new Choices<Reaction>();
   /** What some node has done in some step. */
   readonly ofNodes = {
-    /** It has sent a message to another node, or to a service. */
+    /** It has sent a message to a node or to a service. */
     hasMessages: false,
     hasTimers: false,
   };
@@ -289,7 +289,7 @@ export class Reactions {
     const { before, input, choices, after, sent, timers } = reaction;
     const { nodes } = this.cluster;
     if (before.process < nodes.length) {
-      this.ofNodes.hasMessages ||= sent.some(({ src, dest }) => dest !== src && !isClient(dest));
+      this.ofNodes.hasMessages ||= sent.some(({ dest }) => !isClient(dest));
       this.ofNodes.hasTimers ||= timers.size > 0;
     }
     if (after !== before && (after.origin === null || after.depth > before.depth + 1)) {

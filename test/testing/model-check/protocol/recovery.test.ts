@@ -184,8 +184,9 @@ describe('check and sim agree', () => {
       },
       true,
     ],
-  ])('on a store that %s', (_, states, recovers) => {
+  ])('on a store that %s', (name, states, recovers) => {
     const definition = defineStore(states, {
+      mayIgnoreRequests: name.includes('ignore'),
       requests: [
         ['n1', WRITE],
         ['n2', { ...READ, key: 1 }],

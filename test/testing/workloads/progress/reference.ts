@@ -32,7 +32,7 @@ type State = {
   readonly crashesLeft: number;
 };
 
-/** `ambiguous`: the verdict depends on the order of the probes. `too large`: the search has given up. */
+/** `ambiguous`: the verdict depends on the order of the requests after the faults. `too large`: the search has given up. */
 export type Expected = 'not linearizable' | 'hangs' | 'no failover' | 'ambiguous' | 'right' | 'too large';
 
 const hasResult = ({ reply }: Call) => reply !== null && reply.type !== 'error';
@@ -277,9 +277,9 @@ export class Reference {
 
   #mustWait({ calls }: State, waiting: readonly Pick<Call, 'client' | 'type'>[]): boolean {
     const { apply } = this.#service.specification;
-    const blocksAll = (data: Parameters<typeof apply>[0]) =>
-      waiting.every(({ type, client }) => apply(data, type, client) === null);
-    const mustWait = this.#canEnd(calls, blocksAll, (call) => call.reply !== null);
+    const blocksOne = (data: Parameters<typeof apply>[0]) =>
+      waiting.some(({ type, client }) => apply(data, type, client) === null);
+    const mustWait = this.#canEnd(calls, blocksOne, (call) => call.reply !== null);
     this.hasExcused ||= mustWait;
     return mustWait;
   }

@@ -1,5 +1,5 @@
 // Small services with one flaw each, for all commands.
-import { always, complete, eventuallyAlways, protocol, reply, send } from 'actorum/protocol';
+import { always, complete, eventuallyAlways, protocol, reply, rpc, send } from 'actorum/protocol';
 import { assign, createMachine, enqueueActions } from 'xstate';
 
 const REFUSAL = { type: 'error', code: 11 };
@@ -342,12 +342,14 @@ export function counter(field, most) {
   });
 }
 
-/** A register whose operations share one type, and whose server may ignore every `put`. */
+/** A register whose operations share one type, and whose server may refuse every `put`. */
 export function sharedType(servesPut) {
   const create = (takesPut) =>
     createMachine({
       on: {
-        op: { guard: ({ event }) => takesPut || event.kind === 'get', actions: reply({ type: 'op_ok' }) },
+        op: {
+          actions: reply(({ event }) => (takesPut || event.kind === 'get' ? { type: 'op_ok' } : REFUSAL)),
+        },
       },
     });
   const [get, put] = ['get', 'put'].map((kind) => ({ type: 'op', kind }));
@@ -355,5 +357,159 @@ export function sharedType(servesPut) {
     roles: { server: { node: create(servesPut), failures: 'none' } },
     workload: { model: create(true), operations: [get, put] },
     requests: [['server', get]],
+  });
+}
+
+/** A gateway that passes one request at a time to a store. While it is busy, it drops further ones, or refuses them. */
+export function gateway(refuses, options) {
+  const store = createMachine({ on: { print: { actions: reply({ type: 'print_ok' }) } } });
+  const respond = (body) => ({ target: 'idle', actions: reply(({ context }) => context.request, body) });
+  const forward = { target: 'busy', actions: assign({ request: ({ event }) => event }) };
+  const refusal = { actions: reply(REFUSAL) };
+  const node = createMachine({
+    context: { request: null },
+    initial: 'idle',
+    states: {
+      idle: { on: { submit: forward, resubmit: forward } },
+      busy: {
+        on: refuses ? { submit: refusal, resubmit: refusal } : {},
+        invoke: {
+          src: rpc,
+          input: { dest: 'n1', body: { type: 'print' } },
+          onDone: respond({ type: 'done' }),
+        },
+        after: { 60000: respond({ type: 'error', code: 0 }) },
+      },
+    },
+  });
+  const operations = [{ type: 'submit' }, { type: 'resubmit' }];
+  const done = { actions: reply({ type: 'done' }) };
+  return protocol({
+    roles: { store: { node: store }, gateway: { node } },
+    workload: { model: createMachine({ on: { submit: done, resubmit: done } }), operations },
+    requests: operations.map((body) => ['gateway', body]),
+    network: { lossy: false, duplicating: false },
+    failures: 'none',
+    ...options,
+  });
+}
+
+/** A server that replies once it has four requests, and with `flushes` also after a while. */
+export function batches(flushes) {
+  const flush = enqueueActions(({ context, enqueue }) => {
+    for (const request of context.batch) enqueue(reply(request, { type: 'log_ok' }));
+    enqueue.assign({ batch: [] });
+  });
+  const node = createMachine({
+    context: { batch: [] },
+    on: { log: { actions: assign({ batch: ({ context, event }) => [...context.batch, event] }) } },
+    always: { guard: ({ context }) => context.batch.length === 4, actions: flush },
+    initial: 'running',
+    states: {
+      running: { after: flushes ? { 400: { target: 'running', reenter: true, actions: flush } } : {} },
+    },
+  });
+  return withoutModel(node, 'log');
+}
+
+/** A server with two seats. When they are gone, it replies with this error, or with null not at all. */
+export function shop(code) {
+  const sell = [assign({ free: ({ context }) => context.free - 1 }), reply({ type: 'book_ok' })];
+  const soldOut = code === null ? [] : reply({ type: 'error', code });
+  const book = [{ guard: ({ context }) => context.free > 0, actions: sell }, { actions: soldOut }];
+  return withoutModel(createMachine({ context: { free: 2 }, on: { book } }), 'book');
+}
+
+function withoutModel(node, type, property = always('anything', () => true)) {
+  return protocol({
+    roles: { server: { node, failures: 'none' } },
+    workload: { operations: [{ type }] },
+    requests: [['server', { type }]],
+    properties: [property],
+  });
+}
+
+/** A server that breaks its invariant with its second request, and then hangs. */
+export function overflow() {
+  const count = {
+    guard: ({ context }) => context.count < 2,
+    actions: [assign({ count: ({ context }) => context.count + 1 }), reply({ type: 'count_ok' })],
+  };
+  const node = createMachine({ context: { count: 0 }, on: { count } });
+  return withoutModel(
+    node,
+    'count',
+    always('the count is low', ({ n1 }) => n1.context.count < 2),
+  );
+}
+
+/**
+ * A semaphore of two permits that grants in the order of arrival, so that a small request waits behind a large one.
+ * @param flaw `no wakeup`: a release grants nothing. `no limit`: the server has a third permit
+ */
+export function fairSemaphore(flaw) {
+  const change = (sign) => assign({ free: ({ context, event }) => context.free + sign * event.count });
+  const model = createMachine({
+    context: { free: 2 },
+    on: {
+      acquire: {
+        guard: ({ context, event }) => context.free >= event.count,
+        actions: [change(-1), reply(({ event }) => ({ type: 'acquire_ok', count: event.count }))],
+      },
+      release: { actions: [change(1), reply({ type: 'release_ok' })] },
+    },
+  });
+  const grant = enqueueActions(({ context, enqueue }) => {
+    let { free, queue } = context;
+    for (; queue[0]?.count <= free; queue = queue.slice(1)) {
+      free -= queue[0].count;
+      enqueue(send(queue[0].src, { type: 'acquire_ok', count: queue[0].count }));
+    }
+    enqueue.assign({ free, queue });
+  });
+  const node = createMachine({
+    context: { free: flaw === 'no limit' ? 3 : 2, queue: [] },
+    on: {
+      acquire: { actions: [assign({ queue: ({ context, event }) => [...context.queue, event] }), grant] },
+      release: {
+        actions: [change(1), reply({ type: 'release_ok' }), ...(flaw === 'no wakeup' ? [] : [grant])],
+      },
+    },
+  });
+  const done = { actions: complete(({ event: { type, count = 0 } }) => ({ type, count })) };
+  const operation = { actions: send('n1', ({ event }) => event.request) };
+  const take =
+    (count) =>
+    ({ replies }) =>
+      replies.at(-1)?.count ? { type: 'release', count: replies.at(-1).count } : { type: 'acquire', count };
+  return protocol({
+    roles: { server: { node, failures: 'none' } },
+    client: createMachine({ on: { operation, acquire_ok: done, release_ok: done } }),
+    workload: { model, operations: [take(1), take(2)] },
+    requests: [
+      [1, 1].map((count, index) => ['server', { type: index === 0 ? 'acquire' : 'release', count }]),
+    ],
+    network: { lossy: false, duplicating: false },
+  });
+}
+
+/** A store on one node that replies to every `cas` with this error. */
+export function storeWithoutCas(code) {
+  const read = ({ context, event: { key } }) =>
+    key in context ? { type: 'read_ok', value: context[key] } : { type: 'error', code: 20 };
+  const node = createMachine({
+    on: {
+      read: { actions: reply(read) },
+      write: {
+        actions: [assign(({ event }) => ({ [event.key]: event.value })), reply({ type: 'write_ok' })],
+      },
+      cas: { actions: reply({ type: 'error', code }) },
+    },
+  });
+  const requests = [{ type: 'write', value: 1 }, { type: 'read' }, { type: 'cas', from: 1, to: 2 }];
+  return protocol({
+    roles: { server: { node, failures: 'none' } },
+    workload: 'lin-kv',
+    requests: requests.map((body) => ['server', { key: 0, ...body }]),
   });
 }
