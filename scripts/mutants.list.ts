@@ -1174,18 +1174,26 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: 'model: an unknown operation takes effect before its invocation',
     file: 'src/testing/histories/sequential.ts',
-    search: 'age < 0 || (from',
-    replace: '(from',
+    search: 'this.#unknown[index]!.invocation.index <= deadline && ',
+    replace: '',
     test: 'test/testing/histories/sequential.test.ts',
     title: 'agrees with a search',
   },
   {
     name: 'model: an unknown operation takes effect twice',
     file: 'src/testing/histories/sequential.ts',
-    search: ' || (from.unknown >> BigInt(index)) & 1n',
+    search: ' && !((from.unknown >> BigInt(index)) & 1n)',
     replace: '',
     test: 'test/testing/histories/sequential.test.ts',
     title: 'agrees with a search',
+  },
+  {
+    name: 'model: equal requests replace each other although the model reads their clients',
+    file: 'src/testing/histories/sequential.ts',
+    search: 'effect !== effects[0]',
+    replace: 'effect === undefined',
+    test: 'test/testing/histories/sequential.test.ts',
+    title: 'reads the clients',
   },
   // A role with failures: 'none' never crashes.
   {
@@ -1199,11 +1207,27 @@ export const MUTANTS: readonly Mutant[] = [
   // A system that stops serving fails.
   {
     name: 'progress: waiting clients excuse each other',
-    file: 'src/testing/workloads/progress.ts',
-    search: 'charts.includes(invocation.client!)) return false;',
-    replace: 'charts.includes(invocation.client!)) return true;',
+    file: 'src/testing/workloads/calm-load.ts',
+    search: 'if (open.includes(invocation)) return false;',
+    replace: 'if (open.includes(invocation)) return true;',
     test: 'test/testing/workloads/progress.e2e.test.ts',
     title: 'excuse each other',
+  },
+  {
+    name: 'progress: waiting clients excuse a release that hangs',
+    file: 'src/testing/workloads/calm-load.ts',
+    search: 'this.#listQueued().find(isDue)',
+    replace: 'this.#listQueued().find(() => false)',
+    test: 'test/testing/workloads/progress.e2e.test.ts',
+    title: 'holder can release',
+  },
+  {
+    name: 'progress: the first miss after faults counts',
+    file: 'src/testing/workloads/calm-load.ts',
+    search: 'isFinal || !cluster.hadFaults',
+    replace: 'isFinal || cluster.limitMs > 0',
+    test: 'test/testing/workloads/mistakes.test.ts',
+    title: 'happens again',
   },
   {
     name: 'progress: no node is kept away',

@@ -163,7 +163,7 @@ describe('a client chart', () => {
     expect(check(store({ client, network: { lossy: false } }), ONE_NODE).verdict).toBe('holds');
   });
 
-  it('makes the probes of a recovery, so that giving up is not enough', () => {
+  it('makes the requests of a recovery, so that giving up is not enough', () => {
     const client = createClient({
       after: { 100: { target: 'idle', actions: complete({ type: 'error', code: 0 }) } },
     });
