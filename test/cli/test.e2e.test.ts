@@ -205,6 +205,19 @@ test('a write without a reply has an unknown outcome, and its client continues a
   expect(code).toBe(2);
 });
 
+test('a node that ignores requests fails, unless --may-ignore-requests allows that', async () => {
+  const args = ['--time-limit', '0.3', '--recovery-timeout', '1', ...TWO_NODES, ...LOW_RATE];
+  const [strict, lenient] = await Promise.all([
+    tested('follower', args),
+    tested('follower', [...args, '--may-ignore-requests', '--recovery-timeout', '10']),
+  ]);
+  expect(strict).toMatchObject({
+    code: 1,
+    text: expect.stringMatching(/never replied.*--may-ignore-requests/),
+  });
+  expect(lenient).toMatchObject({ code: 0, text: expect.stringContaining('missing replies were allowed') });
+});
+
 test('the nemesis identifies the leader from the traffic, and partitions it on request', async () => {
   const args = ['--time-limit', '1', '--nemesis', 'partition:leader', '--nemesis-interval', '0.6'];
   const { text, results } = await tested('leader', [...args, ...LOW_RATE]);

@@ -74,11 +74,10 @@ const SIMULATED: { readonly [subject: string]: readonly Case[] } = {
   ],
   'doing nothing': [
     ['expiringIds()', `${CALM} --rate 100`, 1, 'served no "generate"'],
-    ['readOnly()', '', 1, 'served no "write"'],
-    ["readOnly('kafka')", '', 1, 'served no "poll"'],
+    ['readOnly()', '', 1, 'never replied to the "cas"'],
+    ["readOnly('kafka')", '', 1, 'never replied to the "poll"'],
     ['lww()', '--nemesis client-loss:1', 0, 'NOTHING LOST'],
-    ["lww('late')", CALM, 2, 'UNKNOWN'],
-    ["lww('late')", `${CALM} --test-count 2`, 1, 'succeeded in 2 runs'],
+    ["lww('late')", CALM, 0, 'NOTHING LOST'],
   ],
   'clocks and random numbers': [
     ['clocks()', UNTIL_FOUND, 1, '"clocks agree" does not hold'],

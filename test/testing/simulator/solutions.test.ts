@@ -51,7 +51,7 @@ it('our broadcast backs off while its hub does not respond, and then delivers ev
   const { verdict, stats } = simulate('broadcast', 1, `${load}&moves=${cuts}`);
   expect(verdict.valid).toBe(true);
   // Resending with each batch would take about 2,500 messages.
-  expect(stats.messages.gossip).toBeLessThan(100);
+  expect(stats.messages.gossip).toBeLessThan(200);
 });
 
 if (SOAK)

@@ -13,6 +13,7 @@ let nodes = [];
 let replies = 0;
 let requests = 0;
 let sulking = false;
+let isUnderLoad = true;
 
 const print = (line) => process.stdout.write(`${line}\n`);
 const send = (dest, body) => print(JSON.stringify({ src: me, dest, body }));
@@ -56,8 +57,10 @@ function request(client, body) {
   if (is('nobody') && requests === 1) send('c999', { type: 'read_ok', value: 1, in_reply_to: 1 });
   if (is('impostor') && requests === 1)
     print(JSON.stringify({ src: me === 'n2' ? 'n3' : 'n2', dest: 'n1', body: { type: 'append.request' } }));
-  // The twelve clients of the load follow those that sent `init`. Later ones test whether the node recovers.
-  if (is('silent') && Number(client.slice(1)) <= nodes.length + 12) return;
+  // The twelve clients of the load follow those that sent `init`. A later one makes the final reads.
+  isUnderLoad &&= Number(client.slice(1)) <= nodes.length + 12;
+  if (is('silent') && isUnderLoad) return;
+  if (is('follower') && me !== 'n1' && body.type !== 'read') return;
   if (is('amnesia') && body.type === 'read')
     return reply(client, body.msg_id, { type: 'error', code: 20, text: 'no such key' });
   if (is('echo')) return reply(client, body.msg_id, { type: 'error', code: 10, text: 'only echo' });
