@@ -1193,7 +1193,7 @@ export const MUTANTS: readonly Mutant[] = [
     search: 'effect !== effects[0]',
     replace: 'effect === undefined',
     test: 'test/testing/histories/sequential.test.ts',
-    title: 'reads the clients',
+    title: 'agrees with a search',
   },
   // A role with failures: 'none' never crashes.
   {
