@@ -26,6 +26,8 @@ export type Bursts = {
   readonly count: number;
   readonly ticks: number;
   readonly shares: readonly number[];
+  /** So many requests are sent alone before the bursts, each followed by a pause. */
+  readonly singles?: number;
   /** The least number of clients. */
   readonly clients: number;
 };
@@ -211,6 +213,11 @@ export class CalmLoad {
   *#runBursts(least: number): Waiting<Stall | null> {
     const cluster = this.#cluster;
     const deadlineMs = cluster.nowMs() + cluster.limitMs;
+    for (let left = cluster.bursts.singles ?? 0; left > 0 && !cluster.isOver(); left -= 1) {
+      this.#sendNext(cluster.listIdle()[0] ?? cluster.reserveClient());
+      const stall = yield* this.#pause();
+      if (stall !== null) return stall;
+    }
     while (cluster.listIdle().length < cluster.bursts.clients) cluster.reserveClient();
     for (let count = 1, isFirstLook = true; count <= MAX_BURSTS && !cluster.isOver(); count += 1) {
       yield* this.#burst();
@@ -265,18 +272,14 @@ export class CalmLoad {
 
   *#burst(): Waiting<void> {
     const cluster = this.#cluster;
-    const { servers, prng, bursts } = cluster;
+    const { prng, bursts } = cluster;
     // If all clients wait, only a new one can unblock them.
     if (cluster.listIdle().length === 0) cluster.reserveClient();
     for (let tick = 0; tick < bursts.ticks && !cluster.isOver(); tick += 1) {
       const idle = cluster.listIdle();
       const scale = Math.min(1, Math.max(MAX_ACTIVE_CLIENTS, bursts.clients) / idle.length);
       const share = scale * prng.pick(bursts.shares);
-      for (const client of idle.filter(() => prng.chance(share))) {
-        const call = cluster.drawCall(client);
-        const node = servers.includes(call.node) ? call.node : servers[client % servers.length]!;
-        this.#send(client, { ...call, node }, this.#kinds.get(nameKind(call)) ?? this.#addKind(call));
-      }
+      for (const client of idle) if (prng.chance(share)) this.#sendNext(client);
       yield { ms: TICK_MS };
     }
   }
@@ -318,6 +321,13 @@ export class CalmLoad {
 
   #backOff() {
     return { ms: Math.min(BACKOFF_MS.first * 2 ** this.#backoffs++, BACKOFF_MS.most) };
+  }
+
+  #sendNext(client: number): void {
+    const { servers, drawCall } = this.#cluster;
+    const call = drawCall(client);
+    const node = servers.includes(call.node) ? call.node : servers[client % servers.length]!;
+    this.#send(client, { ...call, node }, this.#kinds.get(nameKind(call)) ?? this.#addKind(call));
   }
 
   #addKind(call: UnaddressedCall): Kind {

@@ -85,6 +85,9 @@ export function createModelWorkload(
     check: () => UNCHECKED,
   };
   if (model === undefined) return { ...withoutModel, refusalsServe: true };
+  // Each pause asks the model again, mostly about the same steps.
+  let shared: ChartModel | undefined;
+  const getModel = () => (shared ??= new ChartModel(protocol, model));
   return {
     ...withoutModel,
     name: model.id === '(machine)' ? 'of the model' : model.id,
@@ -94,10 +97,9 @@ export function createModelWorkload(
       const waiting = calls.map(toInvocation);
       const all = operations(history, false);
       const possible = all.filter((one) => one.outcome !== 'info' || mayTakeEffect(one));
-      return withoutConsole(() => mustWait(protocol, model, waiting, { all, possible }));
+      return withoutConsole(() => mustWait(getModel, waiting, { all, possible }));
     },
-    listNonBlocking: (calls, history) =>
-      withoutConsole(() => listNonBlocking(protocol, model, calls, history)),
+    listNonBlocking: (calls, history) => withoutConsole(() => listNonBlocking(getModel, calls, history)),
   };
 }
 
@@ -240,13 +242,12 @@ function judge(
 
 /** `possible` lacks those of all operations that cannot have taken effect unless they hang. */
 function mustWait(
-  protocol: ProtocolDefinition,
-  chart: AnyStateMachine,
+  getModel: () => ChartModel,
   waiting: readonly Invocation[],
   { all, possible }: Record<'all' | 'possible', readonly RecordedOperation[]>,
 ): boolean | Doubt {
   try {
-    const model = new ChartModel(protocol, chart);
+    const model = getModel();
     const blocksOne = (state: ModelState) => waiting.some((one) => model.apply(state, one) === null);
     const mayBlock = canEndIn(possible, model, blocksOne);
     // A search that gives up has met so many states that a call blocks in one of them, if it blocks at all.
@@ -266,18 +267,16 @@ function mustWait(
 
 /** The order of the completions stands in for a linearization, because only the kinds of states matter. */
 function listNonBlocking(
-  protocol: ProtocolDefinition,
-  chart: AnyStateMachine,
+  getModel: () => ChartModel,
   calls: readonly OpenCall[],
   history: readonly HistoryEvent[],
 ): OpenCall[] {
   try {
-    const model = new ChartModel(protocol, chart);
+    const model = getModel();
     const served = operations(history, false).filter(({ outcome }) => outcome === 'ok');
-    let state = model.initial;
+    const passed = [model.initial];
     for (const { invocation } of served.sort((a, b) => a.completion!.index - b.completion!.index))
-      state = model.apply(state, invocation)?.state ?? state;
-    const passed = model.listStates();
+      passed.push(model.apply(passed.at(-1)!, invocation)?.state ?? passed.at(-1)!);
     const blocksIn = (call: OpenCall) => (one: ModelState) => model.apply(one, toInvocation(call)) === null;
     const unblocked = calls.filter((call) => !passed.some(blocksIn(call)));
     if (unblocked.length === 0) return [];

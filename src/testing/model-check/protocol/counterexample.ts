@@ -40,15 +40,14 @@ export function toTakenStep({ cause, reaction, choices, from }: LocalTransition)
   return { cause, reaction, choices, before: from.state };
 }
 
+export function toFaultFreeStep(reaction: Reaction): TakenStep {
+  return { cause: reaction.input, reaction, choices: reaction.choices, before: reaction.before };
+}
+
 /** The parts of a counterexample. A start is a step only if it has made a choice. */
 export function listTakenSteps({ run, miss }: Counterexample) {
   const starts = run.beginning.starts.filter(({ choices }) => choices.length > 0);
-  const faultFree = (miss?.steps ?? []).map((reaction) => ({
-    cause: reaction.input,
-    reaction,
-    choices: reaction.choices,
-    before: reaction.before,
-  }));
+  const faultFree = (miss?.steps ?? []).map(toFaultFreeStep);
   const end = miss?.loopStart ?? (miss?.steps.at(-1)?.error ? faultFree.length : MAX_FAULT_FREE_STEPS);
   return {
     history: [...starts, ...run.transitions].map(toTakenStep),

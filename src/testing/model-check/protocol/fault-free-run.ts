@@ -42,6 +42,8 @@ export type Miss = {
   readonly away: readonly string[];
   /** The messages that have not arrived at its end. */
   readonly inFlight: readonly InternedMessage[];
+  /** The client whose latest request has got no reply, if that is the failure. */
+  readonly waitingClient?: string | undefined;
 };
 
 /** `reply` is undefined while the client waits, and null once it has given up. */

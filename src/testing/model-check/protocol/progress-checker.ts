@@ -72,7 +72,7 @@ export class ProgressChecker {
   readonly #model: ProtocolModel;
   readonly #workloadChecker: WorkloadChecker;
   readonly #budget: Budget;
-  readonly #createLoad: () => Load;
+  readonly #createLoad: (hasOpenCalls: boolean) => Load;
   readonly #shapes: Combinations;
   /** For each goal, the situations from which it is known to be reached. */
   readonly #passed = new Map<ProtocolProperty, Set<string>>();
@@ -186,7 +186,11 @@ export class ProgressChecker {
     const perform = (goal: ProtocolProperty) => {
       const run = new FaultFreeRun(this.#model, goal, locals, shared.history, outage);
       if (!hasModel && goal === NO_GOAL) run.forgetCalls();
-      const calm = checker.createCalmRun(run, this.#createLoad(), hadFaults);
+      const calm = checker.createCalmRun(
+        run,
+        this.#createLoad(hasModel && shared.history.calls.some(({ reply }) => reply === null)),
+        hadFaults,
+      );
       const load = new CalmLoad(calm);
       const result = calm.execute(load.judge(this.rule));
       return { run, result, error: calm.findError(), hasExcused: load.hasExcused };
@@ -206,7 +210,12 @@ export class ProgressChecker {
         if (repeated?.firstUnmet)
           return { property: invariant.name, miss: repeated.summarize(repeated.firstUnmet) };
       }
-      return { property: this.rule, explanation: `${describeStall(result)}.`, miss: run.summarize() };
+      const waitingClient = result.cause.kind === 'missing-reply' ? result.cause.call.client : undefined;
+      return {
+        property: this.rule,
+        explanation: `${describeStall(result)}.`,
+        miss: { ...run.summarize(), waitingClient },
+      };
     }
     const [judgement = null, ...waivers] = result;
     this.#noteWaivers(waivers);
@@ -339,7 +348,7 @@ export class ProgressChecker {
 }
 
 /** Returns a function that creates the load of one run. */
-function prepareLoad(model: ProtocolModel, checker: WorkloadChecker): () => Load {
+function prepareLoad(model: ProtocolModel, checker: WorkloadChecker): (hasOpenCalls: boolean) => Load {
   const { protocol } = model.reactions.cluster;
   const { workload } = protocol;
   if (typeof workload !== 'object' || workload === null) {
@@ -367,14 +376,15 @@ function prepareLoad(model: ProtocolModel, checker: WorkloadChecker): () => Load
   // With more clients than servers, two requests meet at one of them.
   const clients = Math.max(OWN_LOAD.clients, checker.servers.length + 1);
   const count = Math.max(OWN_LOAD.bursts, Math.ceil(operations.length / clients));
-  return () => ({
+  // In a burst, one operation may unblock a forgotten request, and the next one block it again.
+  return (hasOpenCalls) => ({
     clients: extended.clients({
       prng: new Prng(1),
       count: 0,
       nodes: () => checker.servers,
       takesTurns: true,
     }),
-    bursts: { ...AT_ONCE, count, clients },
+    bursts: { ...AT_ONCE, count, clients, singles: hasOpenCalls ? operations.length : 0 },
   });
 }
 

@@ -32,6 +32,7 @@ import {
   recordTrace,
   type TakenStep,
   tallyMessages,
+  toFaultFreeStep,
   toStep,
 } from './counterexample.ts';
 import type { Miss } from './fault-free-run.ts';
@@ -53,6 +54,8 @@ const LOSS_HINT =
   'This run loses a message, and no timer sends it again. If the protocol leaves retries to the links, set network: { lossy: false }.';
 /** More lost messages than this are listed without their fields. */
 const MAX_LOSSES = 3;
+/** The number of steps to show before and after the arrival of a request that gets no reply. */
+const AROUND_LOST_REQUEST = 4;
 
 /** The steps of a run, and the state at its end. */
 export function formatRun(
@@ -124,6 +127,15 @@ function describeMiss(
   for (const name of miss.away) remark(`${name}  goes down, or is cut off, for good`);
   if (faultFree.length + loop.length > 0) remark(FAULTS_END);
   add(faultFree);
+  const arrival = miss.steps.findLastIndex(
+    ({ input }) => input.type === 'message' && input.src === miss.waitingClient,
+  );
+  // A client chart repeats its request, so its first steps show enough.
+  if (arrival >= faultFree.length && model.reactions.cluster.protocol.client === null) {
+    const first = Math.max(faultFree.length, arrival - AROUND_LOST_REQUEST);
+    if (first > faultFree.length) remark(`${counted(first - faultFree.length, 'step')} later:`);
+    add(miss.steps.slice(first, arrival + AROUND_LOST_REQUEST).map(toFaultFreeStep));
+  }
   if (miss.loopStart !== null && found.calls === undefined)
     remark(loop.length === 0 ? 'and nothing more can happen' : 'and then, forever:');
   else if (faultFree.length < miss.steps.length)
@@ -137,7 +149,10 @@ function describeEnd(model: ProtocolModel, { run, miss, calls }: Counterexample)
   const { locals, shared } = run.worlds.at(-1)!;
   const replies = describeReplies(cluster, calls ?? shared.history.calls);
   if (miss !== null && calls !== undefined)
-    return formatSection('The replies, with the final reads:', replies);
+    return formatSection(
+      typeof cluster.protocol.workload === 'string' ? 'The replies, with the final reads:' : 'The replies:',
+      replies,
+    );
   const last = locals.map(({ state }) => state);
   const steps = miss?.steps.slice(0, miss.loopStart ?? undefined) ?? [];
   for (const { after } of steps) last[after.process] = after;

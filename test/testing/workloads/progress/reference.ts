@@ -313,7 +313,7 @@ export class Reference {
     return extend([], initial);
   }
 
-  /** Whether the open operations complete, and new clients get each type served that they may send. */
+  /** Whether the open operations complete, and new clients get each type served that they may send, also in bursts. */
   #makesProgress(calm: State, isReversed: boolean): boolean {
     const { types, allows } = this.#service.specification;
     const order = isReversed ? types.toReversed() : types;
@@ -336,6 +336,24 @@ export class Reference {
         else if (this.#mustWait(state!, [call])) break;
         else if (attempts === LIMIT_TICKS / 3) return false;
       }
+    }
+    return state !== null && this.#survivesBursts(state, order);
+  }
+
+  /** Whether the operations complete if new clients all begin one at the same moment, and then another. */
+  #survivesBursts(from: State, order: readonly string[]): boolean {
+    const { specification, nodes } = this.#service;
+    const first = Object.keys(from.members).length - nodes.length + 1;
+    const clients = [0, 1, 2].map((index) => `c${first + index}`);
+    let state: State | null = clients.reduce((next, client) => this.#start(next, client), from);
+    for (let burst = 0; burst < 2 && state !== null; burst += 1) {
+      for (const [index, client] of clients.entries()) {
+        const last = state.calls.findLast((call) => call.client === client)?.reply;
+        if (last === null) continue;
+        const allowed = order.filter((type) => specification.allows(last).includes(type));
+        state = this.#begin(state, client, allowed[(burst + index) % allowed.length]!);
+      }
+      state = this.#awaitOperations(state);
     }
     return state !== null;
   }
