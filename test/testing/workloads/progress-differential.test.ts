@@ -18,7 +18,7 @@ const LINEARIZABLE = 'the replies are linearizable';
 /** The properties that `check` may report. It stops at its first violation, which need not be the reference's. */
 const ALLOWED: { readonly [verdict in Expected]?: readonly (string | null)[] } = {
   right: [null],
-  hangs: [RECOVERY_RULE, TOLERANCE_RULE],
+  hangs: [RECOVERY_RULE, TOLERANCE_RULE, LINEARIZABLE],
   'no failover': [TOLERANCE_RULE],
   'not linearizable': [LINEARIZABLE, RECOVERY_RULE, TOLERANCE_RULE],
 };

@@ -262,14 +262,15 @@ export class Reference {
     return this.#flush(state);
   }
 
-  /** Runs until no operation is open, or none has completed for the time limit. Null if one hangs. */
+  /** Runs until no operation is open, one of them blocks, or none has completed for the time limit. Null if one hangs. */
   #awaitOperations(from: State): State | null {
     const listOpen = ({ calls }: State) => calls.filter(({ reply }) => reply === null);
     const countEnded = ({ calls }: State) => calls.filter(({ reply }) => reply !== null).length;
     let state = this.#flush(from);
     for (let ticks = 0; ticks < LIMIT_TICKS && listOpen(state).length > 0; ticks += 1) {
       const next = this.#tick(state);
-      if (countEnded(next) > countEnded(state)) ticks = 0;
+      if (countEnded(next) > countEnded(state)) ticks = -1;
+      else if (ticks === 0 && this.#mustWait(next, listOpen(next))) return next;
       state = next;
     }
     return listOpen(state).length === 0 || this.#mustWait(state, listOpen(state)) ? state : null;
