@@ -42,6 +42,10 @@ export const SURVIVORS: Record<string, Record<string, readonly string[]>> = {
   'version-vectors': { 'the workload has no such request': lacking('(root) set_mode') },
   'read-your-writes': {
     'no token is ahead of a durable log': lacking('(root) ryw_read #1 [isAheadOfLeader]'),
+    'the client chart gives up on a follower that is behind, and its error is a reply': [
+      ...lacking('(root) ryw_read #3'),
+      ...lacking('leader redirect'),
+    ],
     'the leader serves the reads in place of the followers': [
       '(root) ryw_read #2: removed',
       'starting (always) #2: removed',

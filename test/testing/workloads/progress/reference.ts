@@ -266,14 +266,17 @@ export class Reference {
   #awaitOperations(from: State): State | null {
     const listOpen = ({ calls }: State) => calls.filter(({ reply }) => reply === null);
     const countEnded = ({ calls }: State) => calls.filter(({ reply }) => reply !== null).length;
+    // Of the operations beside one that blocks, only a release never blocks itself.
+    const isExcused = (one: State) =>
+      listOpen(one).every(({ type }) => type !== 'release') && this.#mustWait(one, listOpen(one));
     let state = this.#flush(from);
     for (let ticks = 0; ticks < LIMIT_TICKS && listOpen(state).length > 0; ticks += 1) {
       const next = this.#tick(state);
       if (countEnded(next) > countEnded(state)) ticks = -1;
-      else if (ticks === 0 && this.#mustWait(next, listOpen(next))) return next;
+      else if (ticks === 0 && isExcused(next)) return next;
       state = next;
     }
-    return listOpen(state).length === 0 || this.#mustWait(state, listOpen(state)) ? state : null;
+    return listOpen(state).length === 0 || isExcused(state) ? state : null;
   }
 
   #mustWait({ calls }: State, waiting: readonly Pick<Call, 'client' | 'type'>[]): boolean {
