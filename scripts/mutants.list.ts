@@ -486,7 +486,7 @@ export const MUTANTS: readonly Mutant[] = [
     file: 'src/replica/gossip/conflict-store-replica.ts',
     search: "if (this.#catchUpState === 'done') return",
     replace: 'if (members.length > 0) return',
-    test: 'test/testing/simulator/conflict-store-run.test.ts',
+    test: 'test/testing/simulator/stores/conflict-store-run.test.ts',
     title: 'keeps its guarantees under operator actions',
   },
   // No event of a version vector is issued twice.
@@ -496,7 +496,7 @@ export const MUTANTS: readonly Mutant[] = [
     search: 'const { incarnationId, restored, isServed } = options.store;',
     replace:
       'const { restored, isServed } = options.store, { life } = restoreCounters(restored ?? null, options.store.incarnationId, options.incarnation), incarnationId = life ?? options.store.incarnationId; this.#hasWritten = life !== null;',
-    test: 'test/testing/simulator/conflict-store-run.test.ts',
+    test: 'test/testing/simulator/stores/conflict-store-run.test.ts',
     title: 'keeps its guarantees under operator actions',
   },
   // A deleted value stays deleted.

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import { readNemesis } from '../../src/testing/faults/grammar.ts';
-import { simulate } from '../../src/testing/simulator/log-run.ts';
 import { drawOptions } from '../../src/testing/simulator/options.ts';
+import { simulate } from '../../src/testing/simulator/stores/log-run.ts';
 import { apply, emptyWorld } from '../../src/trace/world.ts';
 import { soakOnly } from '../support/more.ts';
 

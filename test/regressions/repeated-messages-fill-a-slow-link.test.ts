@@ -1,6 +1,5 @@
 import { expect, it } from 'vitest';
 import { readNemesis } from '../../src/testing/faults/grammar.ts';
-import { LogRun, simulate } from '../../src/testing/simulator/log-run.ts';
 import { readMoves } from '../../src/testing/simulator/moves.ts';
 import {
   CALM,
@@ -8,6 +7,7 @@ import {
   replayCommand,
   type SimulationOptions,
 } from '../../src/testing/simulator/options.ts';
+import { LogRun, simulate } from '../../src/testing/simulator/stores/log-run.ts';
 import { soakOnly } from '../support/more.ts';
 
 /**

@@ -1,5 +1,5 @@
-import { simulate } from '../../src/testing/simulator/log-run.ts';
 import type { SimulationOptions } from '../../src/testing/simulator/options.ts';
+import { simulate } from '../../src/testing/simulator/stores/log-run.ts';
 import type { TraceRecord } from '../../src/trace/format.ts';
 
 /** The trace of a simulation, without its header. */

@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest';
 import { catalogue } from '../../machines/index.ts';
 import { readNemesis } from '../../src/testing/faults/grammar.ts';
-import { simulate } from '../../src/testing/simulator/log-run.ts';
 import { drawOptions, simulatedNodes } from '../../src/testing/simulator/options.ts';
+import { simulate } from '../../src/testing/simulator/stores/log-run.ts';
 import {
   CHART_IDS,
   TRACE_FORMAT,

@@ -5,7 +5,7 @@ import { createReadings } from '../../maelstrom/protocol/replica.ts';
 import type { Tracer } from '../../trace/tracer.ts';
 import { messageOf } from '../../util/format.ts';
 import type { Prng } from '../../util/prng.ts';
-import type { PropertyMonitor } from '../simulator/property-monitor.ts';
+import type { PropertyMonitor } from '../monitor/property-monitor.ts';
 import { type ReplyShapes, replyProblem } from '../workloads/replies.ts';
 import type { Reply, Request } from '../workloads/workload.ts';
 import type { ProcessClient } from './clients.ts';

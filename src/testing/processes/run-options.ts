@@ -2,7 +2,7 @@ import { join } from 'node:path';
 import type { ScriptedRequest } from '../../maelstrom/protocol/definition.ts';
 import type { TraceHost } from '../../trace/run-trace.ts';
 import type { Injection } from '../faults/grammar.ts';
-import type { PropertyMonitor } from '../simulator/property-monitor.ts';
+import type { PropertyMonitor } from '../monitor/property-monitor.ts';
 import type { Settings, Workload } from '../workloads/workload.ts';
 import type { ClusterOptions } from './cluster.ts';
 import type { Latency } from './network.ts';

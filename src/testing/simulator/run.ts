@@ -28,14 +28,14 @@ import type { Call, Figure, HistoryVerdict, Reply, Workload } from '../workloads
 import { hasFinalReads, headlineText } from '../workloads/workload.ts';
 import { Clients, type ClientsOptions, type EndedCall } from './clients.ts';
 import { type ClusterWatcher, SimulatedCluster } from './cluster.ts';
-import { GoodputChecker } from './goodput.ts';
 import type { HostEnvironment, SimulatedHost } from './host.ts';
 import { MoveRunner } from './move-runner.ts';
 import type { Move } from './moves.ts';
 import { Network } from './network.ts';
 import { type SimulationOptions, WITH_LARGE_VALUES } from './options.ts';
-import type { ReferenceState } from './reference.ts';
 import { Schedule } from './schedule.ts';
+import { GoodputChecker } from './stores/goodput.ts';
+import type { ReferenceState } from './stores/reference.ts';
 import { Trace } from './trace.ts';
 
 /** The result of a simulation. */

@@ -8,12 +8,12 @@ import type { RunSource } from '../report/source.ts';
 import { survivalOf } from '../workloads/lww-kv.ts';
 import type { TransitionCoverage } from '../workloads/transition-coverage.ts';
 import type { Judgement } from '../workloads/verdict.ts';
-import { ConflictStoreRun } from './conflict-store-run.ts';
-import { LogRun } from './log-run.ts';
 import { replayCommand, type SimulationOptions } from './options.ts';
 import { ProtocolRun } from './protocol-run.ts';
 import { linesAbout, simulationSource, type Wanted } from './report.ts';
 import type { SimulatedRun } from './run.ts';
+import { ConflictStoreRun } from './stores/conflict-store-run.ts';
+import { LogRun } from './stores/log-run.ts';
 
 /** A run to perform. It is JSON, because another process may perform it. */
 export type SimulationTask = {

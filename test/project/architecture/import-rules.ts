@@ -36,6 +36,7 @@ const TESTING = [
   'steps',
   'report',
   'model-check',
+  'monitor',
   'simulator',
   'shrink',
   'processes',
@@ -47,7 +48,7 @@ const UI = ['charts', 'inspect', 'play'];
 /** Code that runs in browsers, in the simulator, or in both. */
 const PORTABLE = [
   '^src/(util|runtime|wire|client|storage|replica|trace|lab)/',
-  '^src/testing/(histories|paths|faults|workloads|simulator|report/(draw|page))/',
+  '^src/testing/(histories|paths|faults|workloads|monitor|simulator|report/(draw|page))/',
   '^src/ui/(charts|play|inspect/page)/',
   '^src/server/(util|wire|actors|stores/raft/(keys|state)|console|testing/simulator)/',
 ];

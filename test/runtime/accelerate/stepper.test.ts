@@ -4,9 +4,9 @@ import { linearRegisterMachine } from '../../../machines/index.ts';
 import { simCommand } from '../../../src/cli/sim.ts';
 import { readArguments, readOptions } from '../../../src/cli/test-options.ts';
 import { createStepper, stepWithStockXState } from '../../../src/runtime/step.ts';
-import { simulateConflictStore } from '../../../src/testing/simulator/conflict-store-run.ts';
-import { simulate } from '../../../src/testing/simulator/log-run.ts';
 import { drawOptions } from '../../../src/testing/simulator/options.ts';
+import { simulateConflictStore } from '../../../src/testing/simulator/stores/conflict-store-run.ts';
+import { simulate } from '../../../src/testing/simulator/stores/log-run.ts';
 import { soakOnly } from '../../support/more.ts';
 
 afterEach(() => {

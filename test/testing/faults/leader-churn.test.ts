@@ -8,8 +8,8 @@ import { raftMachine } from '../../../machines/raft/raft.machine.ts';
 import { commit } from '../../../machines/raft/replication.ts';
 import { createStepper } from '../../../src/runtime/step.ts';
 import { readNemesis } from '../../../src/testing/faults/grammar.ts';
-import { simulate } from '../../../src/testing/simulator/log-run.ts';
 import { drawOptions, replayCommand } from '../../../src/testing/simulator/options.ts';
+import { simulate } from '../../../src/testing/simulator/stores/log-run.ts';
 import { SOAK, soakOnly } from '../../support/more.ts';
 import { simulateChart } from '../../support/simulate-chart.ts';
 

@@ -3,8 +3,8 @@ import { describe, expect, it } from 'vitest';
 import type { FaultyCluster } from '../../../src/testing/faults/fault.ts';
 import { readNemesis } from '../../../src/testing/faults/grammar.ts';
 import { FaultScheduler, turnsOf } from '../../../src/testing/faults/scheduler.ts';
-import { simulate } from '../../../src/testing/simulator/log-run.ts';
 import { CALM, drawOptions } from '../../../src/testing/simulator/options.ts';
+import { simulate } from '../../../src/testing/simulator/stores/log-run.ts';
 import { Prng } from '../../../src/util/prng.ts';
 
 /** What the nemesis did, as `time fault nodes`. */

@@ -1,5 +1,4 @@
 import { describe, expect, it } from 'vitest';
-import { simulate } from '../../../src/testing/simulator/log-run.ts';
 import {
   CALM,
   CRASH_POINT_MS,
@@ -7,6 +6,7 @@ import {
   replayCommand,
   type SimulationOptions,
 } from '../../../src/testing/simulator/options.ts';
+import { simulate } from '../../../src/testing/simulator/stores/log-run.ts';
 import { SOAK } from '../../support/more.ts';
 
 /**

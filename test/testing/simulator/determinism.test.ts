@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
-import { simulate } from '../../../src/testing/simulator/log-run.ts';
 import { drawOptions } from '../../../src/testing/simulator/options.ts';
+import { simulate } from '../../../src/testing/simulator/stores/log-run.ts';
 import { soakOnly } from '../../support/more.ts';
 
 // Catches a clock, a generator or an order that does not come from the seed.

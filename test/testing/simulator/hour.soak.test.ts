@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
-import { simulate } from '../../../src/testing/simulator/log-run.ts';
 import { CALM, drawOptions, replayCommand } from '../../../src/testing/simulator/options.ts';
+import { simulate } from '../../../src/testing/simulator/stores/log-run.ts';
 
 // Catches a log that is not compacted, or is retained for an absent follower, and a follower that never gets a snapshot.
 // Idle virtual time is cheap, so the run has only one write every two or three seconds.

@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest';
 import { readNemesis } from '../../../src/testing/faults/grammar.ts';
 import { FAULTS } from '../../../src/testing/faults/index.ts';
-import { simulate } from '../../../src/testing/simulator/log-run.ts';
 import { drawOptions, replayCommand } from '../../../src/testing/simulator/options.ts';
+import { simulate } from '../../../src/testing/simulator/stores/log-run.ts';
 import { MORE, SOAK } from '../../support/more.ts';
 
 /**

@@ -1,9 +1,9 @@
 import { describe, expect, it } from 'vitest';
-import { simulateConflictStore } from '../../../src/testing/simulator/conflict-store-run.ts';
-import { simulate } from '../../../src/testing/simulator/log-run.ts';
 import { Network } from '../../../src/testing/simulator/network.ts';
 import { drawOptions } from '../../../src/testing/simulator/options.ts';
 import { Schedule } from '../../../src/testing/simulator/schedule.ts';
+import { simulateConflictStore } from '../../../src/testing/simulator/stores/conflict-store-run.ts';
+import { simulate } from '../../../src/testing/simulator/stores/log-run.ts';
 import type { NetworkBody } from '../../../src/testing/simulator/trace.ts';
 import { Trace } from '../../../src/testing/simulator/trace.ts';
 import { Prng } from '../../../src/util/prng.ts';

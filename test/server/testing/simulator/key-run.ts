@@ -27,9 +27,9 @@ import {
 import type { EventType, HistoryEvent } from '../../../../src/testing/histories/history.ts';
 import { checkTransactions } from '../../../../src/testing/histories/transactions/check.ts';
 import type { SimulatedHost } from '../../../../src/testing/simulator/host.ts';
-import { LogRun } from '../../../../src/testing/simulator/log-run.ts';
 import { drawOptions } from '../../../../src/testing/simulator/options.ts';
 import { type Phase, until } from '../../../../src/testing/simulator/run.ts';
+import { LogRun } from '../../../../src/testing/simulator/stores/log-run.ts';
 import { WORKLOADS } from '../../../../src/testing/workloads/index.ts';
 import type { Workload } from '../../../../src/testing/workloads/workload.ts';
 import { advance, runToEnd } from '../../../../src/util/sliced.ts';

@@ -6,7 +6,7 @@ import type {
   RenewLeasesOperation,
 } from '../../../../src/server/wire/operations.ts';
 import type { KeyTransaction } from '../../../../src/server/wire/transactions.ts';
-import { ReferenceState } from '../../../../src/testing/simulator/reference.ts';
+import { ReferenceState } from '../../../../src/testing/simulator/stores/reference.ts';
 
 /** The reference for the keys of `actorum serve`. The checkers of their workloads check actors. */
 export class ServedReferenceState extends ReferenceState {

@@ -11,9 +11,9 @@ import type { PeerState, PeerTransport } from '../../../../src/server/transport/
 import { NO_PEERS } from '../../../../src/server/transport/peer-transport.ts';
 import { servedProtocol } from '../../../../src/server/wire/served-shapes.ts';
 import type { SimulatedHost } from '../../../../src/testing/simulator/host.ts';
-import { LogRun } from '../../../../src/testing/simulator/log-run.ts';
 import type { SimulationOptions } from '../../../../src/testing/simulator/options.ts';
 import { type Phase, until, workloadOf } from '../../../../src/testing/simulator/run.ts';
+import { LogRun } from '../../../../src/testing/simulator/stores/log-run.ts';
 import type { Figure } from '../../../../src/testing/workloads/workload.ts';
 import type { TraceSink } from '../../../../src/trace/format.ts';
 import { counted } from '../../../../src/util/format.ts';

@@ -9,8 +9,8 @@ import {
 import { readNemesis } from '../../../../src/testing/faults/grammar.ts';
 import { check } from '../../../../src/testing/model-check/check.ts';
 import { replay } from '../../../../src/testing/model-check/replay.ts';
+import { PropertyMonitor } from '../../../../src/testing/monitor/property-monitor.ts';
 import { drawProtocolOptions, type SimulationOptions } from '../../../../src/testing/simulator/options.ts';
-import { PropertyMonitor } from '../../../../src/testing/simulator/property-monitor.ts';
 import { ProtocolRun } from '../../../../src/testing/simulator/protocol-run.ts';
 import { summarizeProtocol } from '../../../../src/testing/simulator/read-options.ts';
 import { workloadOf } from '../../../../src/testing/workloads/user-protocol.ts';

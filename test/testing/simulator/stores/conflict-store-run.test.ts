@@ -1,18 +1,18 @@
 import { afterEach, describe, expect, it, vi } from 'vitest';
-import { simCommand } from '../../../src/cli/sim.ts';
-import { Timestamps } from '../../../src/replica/gossip/item-journal.ts';
-import { TokenWaits } from '../../../src/replica/gossip/token-waits.ts';
-import { readNemesis } from '../../../src/testing/faults/grammar.ts';
-import type { LostWritesResult } from '../../../src/testing/histories/index.ts';
-import { simulateConflictStore } from '../../../src/testing/simulator/conflict-store-run.ts';
-import { readMoves } from '../../../src/testing/simulator/moves.ts';
+import { simCommand } from '../../../../src/cli/sim.ts';
+import { Timestamps } from '../../../../src/replica/gossip/item-journal.ts';
+import { TokenWaits } from '../../../../src/replica/gossip/token-waits.ts';
+import { readNemesis } from '../../../../src/testing/faults/grammar.ts';
+import type { LostWritesResult } from '../../../../src/testing/histories/index.ts';
+import { readMoves } from '../../../../src/testing/simulator/moves.ts';
 import {
   drawOptions,
   faultsFor,
   replayCommand,
   type SimulationOptions,
-} from '../../../src/testing/simulator/options.ts';
-import { SOAK, soakOnly } from '../../support/more.ts';
+} from '../../../../src/testing/simulator/options.ts';
+import { simulateConflictStore } from '../../../../src/testing/simulator/stores/conflict-store-run.ts';
+import { SOAK, soakOnly } from '../../../support/more.ts';
 
 // `npx tsx src/cli/main.ts sim --workload lww-kv --test-count 2000` does the same with any number of seeds.
 const FIRST_SEED = 24;

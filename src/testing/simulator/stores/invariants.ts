@@ -1,13 +1,17 @@
-import { invariant } from '../../../machines/assert.ts';
-import { canonical, type Json } from '../../../machines/json.ts';
-import type { RaftContext } from '../../../machines/raft/context.ts';
-import type { Entry } from '../../../machines/raft/events.ts';
-import { entryAt, isEvicted, type Log, lastIndex, slice, termAt } from '../../../machines/raft/log.ts';
-import { isMember, isSoleVoter } from '../../../machines/raft/membership.ts';
-import { isRecovering } from '../../../machines/raft/recovery.ts';
-import type { Membership, MembershipAt } from '../../../machines/raft/types.ts';
-import { inWords } from '../../util/usage.ts';
-import { checkDerivedState, findMembership, isQuorumOf } from '../model-check/models/raft-derived-state.ts';
+import { invariant } from '../../../../machines/assert.ts';
+import { canonical, type Json } from '../../../../machines/json.ts';
+import type { RaftContext } from '../../../../machines/raft/context.ts';
+import type { Entry } from '../../../../machines/raft/events.ts';
+import { entryAt, isEvicted, type Log, lastIndex, slice, termAt } from '../../../../machines/raft/log.ts';
+import { isMember, isSoleVoter } from '../../../../machines/raft/membership.ts';
+import { isRecovering } from '../../../../machines/raft/recovery.ts';
+import type { Membership, MembershipAt } from '../../../../machines/raft/types.ts';
+import { inWords } from '../../../util/usage.ts';
+import {
+  checkDerivedState,
+  findMembership,
+  isQuorumOf,
+} from '../../model-check/models/raft-derived-state.ts';
 import { Reference, type ReferenceState } from './reference.ts';
 
 /** The part of a Raft snapshot that the invariants check. */

@@ -1,10 +1,10 @@
-import { isQuorum, isVoter } from '../../../machines/raft/membership.ts';
-import type { Membership } from '../../../machines/raft/types.ts';
-import { formatSeconds } from '../../util/format.ts';
-import type { Links } from '../faults/links.ts';
-import { RunFailure } from '../workloads/failure.ts';
-import type { SimulatedHost } from './host.ts';
-import type { Schedule } from './schedule.ts';
+import { isQuorum, isVoter } from '../../../../machines/raft/membership.ts';
+import type { Membership } from '../../../../machines/raft/types.ts';
+import { formatSeconds } from '../../../util/format.ts';
+import type { Links } from '../../faults/links.ts';
+import { RunFailure } from '../../workloads/failure.ts';
+import type { SimulatedHost } from '../host.ts';
+import type { Schedule } from '../schedule.ts';
 
 export type AvailabilityOptions = {
   readonly schedule: Pick<Schedule, 'nowMs'>;

@@ -1,10 +1,10 @@
-import { invariant } from '../../../machines/assert.ts';
-import { someFault } from '../faults/grammar.ts';
-import { isLoadFault } from '../faults/load.ts';
-import { hasDefiniteResult } from '../histories/history.ts';
+import { invariant } from '../../../../machines/assert.ts';
+import { someFault } from '../../faults/grammar.ts';
+import { isLoadFault } from '../../faults/load.ts';
+import { hasDefiniteResult } from '../../histories/history.ts';
+import type { EndedCall } from '../clients.ts';
+import type { SimulationOptions } from '../options.ts';
 import { availabilityLimitMs } from './availability.ts';
-import type { EndedCall } from './clients.ts';
-import type { SimulationOptions } from './options.ts';
 
 const WINDOW_MS = 3000;
 const LEAST_SHARE = 0.9;

@@ -1,11 +1,15 @@
 import { describe, expect, it } from 'vitest';
-import type { WriteOperation } from '../../../machines/operations.ts';
-import { createRaftContext, type RaftContext } from '../../../machines/raft/context.ts';
-import type { Entry } from '../../../machines/raft/events.ts';
-import { NO_BASE } from '../../../machines/raft/log.ts';
-import { membershipOf } from '../../../machines/raft/membership.ts';
-import type { Membership } from '../../../machines/raft/types.ts';
-import { disjointQuorums, Invariants, type RaftView } from '../../../src/testing/simulator/invariants.ts';
+import type { WriteOperation } from '../../../../machines/operations.ts';
+import { createRaftContext, type RaftContext } from '../../../../machines/raft/context.ts';
+import type { Entry } from '../../../../machines/raft/events.ts';
+import { NO_BASE } from '../../../../machines/raft/log.ts';
+import { membershipOf } from '../../../../machines/raft/membership.ts';
+import type { Membership } from '../../../../machines/raft/types.ts';
+import {
+  disjointQuorums,
+  Invariants,
+  type RaftView,
+} from '../../../../src/testing/simulator/stores/invariants.ts';
 
 const VOTERS = ['n1', 'n2', 'n3'];
 

@@ -1,8 +1,8 @@
 import { expect, it } from 'vitest';
-import { readNemesis } from '../../../src/testing/faults/grammar.ts';
-import { LogRun } from '../../../src/testing/simulator/log-run.ts';
-import { CALM, drawOptions, replayCommand } from '../../../src/testing/simulator/options.ts';
-import { MORE } from '../../support/more.ts';
+import { readNemesis } from '../../../../src/testing/faults/grammar.ts';
+import { CALM, drawOptions, replayCommand } from '../../../../src/testing/simulator/options.ts';
+import { LogRun } from '../../../../src/testing/simulator/stores/log-run.ts';
+import { MORE } from '../../../support/more.ts';
 
 const NEMESIS = 'slow-link@0.5,burst:50@0.5';
 const seeds = Array.from({ length: MORE }, (_, position) => position + 1);

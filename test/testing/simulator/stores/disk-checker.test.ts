@@ -1,10 +1,10 @@
 import { describe, expect, it } from 'vitest';
-import type { RestoredState } from '../../../machines/raft/context.ts';
-import type { Entry } from '../../../machines/raft/events.ts';
-import { NO_BASE } from '../../../machines/raft/log.ts';
-import { membershipOf } from '../../../machines/raft/membership.ts';
-import type { Disk, DiskFailure, Restored } from '../../../src/runtime/ports.ts';
-import { DiskChecker } from '../../../src/testing/simulator/disk-checker.ts';
+import type { RestoredState } from '../../../../machines/raft/context.ts';
+import type { Entry } from '../../../../machines/raft/events.ts';
+import { NO_BASE } from '../../../../machines/raft/log.ts';
+import { membershipOf } from '../../../../machines/raft/membership.ts';
+import type { Disk, DiskFailure, Restored } from '../../../../src/runtime/ports.ts';
+import { DiskChecker } from '../../../../src/testing/simulator/stores/disk-checker.ts';
 
 /** Each test gives the disk checker a disk that violates one guarantee. */
 

@@ -1,9 +1,9 @@
 import { describe, expect, it } from 'vitest';
-import type { Entry } from '../../../machines/raft/events.ts';
-import { membershipOf } from '../../../machines/raft/membership.ts';
-import { RegisterStore } from '../../../src/replica/raft/registers/register-store.ts';
-import { ReplicatedState } from '../../../src/replica/raft/replicated-state.ts';
-import { Reference } from '../../../src/testing/simulator/reference.ts';
+import type { Entry } from '../../../../machines/raft/events.ts';
+import { membershipOf } from '../../../../machines/raft/membership.ts';
+import { RegisterStore } from '../../../../src/replica/raft/registers/register-store.ts';
+import { ReplicatedState } from '../../../../src/replica/raft/replicated-state.ts';
+import { Reference } from '../../../../src/testing/simulator/stores/reference.ts';
 
 type From = Pick<Entry, 'origin' | 'number'>;
 const origin = (incarnation: number, number: number, floor = 1): From => ({

@@ -1,6 +1,6 @@
-import { invariant } from '../../../machines/assert.ts';
-import { canonical, type Json, sameJson } from '../../../machines/json.ts';
-import type { RestoredState } from '../../../machines/raft/context.ts';
+import { invariant } from '../../../../machines/assert.ts';
+import { canonical, type Json, sameJson } from '../../../../machines/json.ts';
+import type { RestoredState } from '../../../../machines/raft/context.ts';
 import {
   append,
   compact,
@@ -11,10 +11,10 @@ import {
   lastIndex,
   lastTerm,
   logOf,
-} from '../../../machines/raft/log.ts';
-import type { Checkpoint, IncomingSnapshot } from '../../../machines/raft/types.ts';
-import type { Disk, DiskWrite, Restored, SnapshotReader } from '../../runtime/ports.ts';
-import type { NetworkBody } from './trace.ts';
+} from '../../../../machines/raft/log.ts';
+import type { Checkpoint, IncomingSnapshot } from '../../../../machines/raft/types.ts';
+import type { Disk, DiskWrite, Restored, SnapshotReader } from '../../../runtime/ports.ts';
+import type { NetworkBody } from '../trace.ts';
 
 /** The Raft state on a disk, without the checkpoint, which is written in parallel to the rest. */
 type Held = {

@@ -1,10 +1,10 @@
-import { invariant } from '../../../machines/assert.ts';
-import type { VersionVector } from '../../../machines/clocks/version-vector.ts';
-import type { Mode, StoreOperation } from '../../../machines/conflict-store/operations.ts';
-import { canonical, type Json, sameJson } from '../../../machines/json.ts';
-import { eventOf, read } from '../../../machines/register/versions.ts';
-import type { ConflictStoreReplica } from '../../replica/gossip/conflict-store-replica.ts';
-import type { SimulatedHost } from './host.ts';
+import { invariant } from '../../../../machines/assert.ts';
+import type { VersionVector } from '../../../../machines/clocks/version-vector.ts';
+import type { Mode, StoreOperation } from '../../../../machines/conflict-store/operations.ts';
+import { canonical, type Json, sameJson } from '../../../../machines/json.ts';
+import { eventOf, read } from '../../../../machines/register/versions.ts';
+import type { ConflictStoreReplica } from '../../../replica/gossip/conflict-store-replica.ts';
+import type { SimulatedHost } from '../host.ts';
 
 const SESSIONS = 3;
 /** With several keys, a session still needs its earlier writes after a later one at another node. */

@@ -1,11 +1,11 @@
-import { invariant } from '../../../machines/assert.ts';
-import type { Json } from '../../../machines/json.ts';
-import type { Opaque, RegisterOperation } from '../../../machines/operations.ts';
-import type { Entry, Origin } from '../../../machines/raft/events.ts';
-import type { Membership, MembershipAt } from '../../../machines/raft/types.ts';
-import { nameOfKey } from '../../replica/raft/registers/key-registers.ts';
-import { identity } from '../histories/json.ts';
-import { Digest } from './digest.ts';
+import { invariant } from '../../../../machines/assert.ts';
+import type { Json } from '../../../../machines/json.ts';
+import type { Opaque, RegisterOperation } from '../../../../machines/operations.ts';
+import type { Entry, Origin } from '../../../../machines/raft/events.ts';
+import type { Membership, MembershipAt } from '../../../../machines/raft/types.ts';
+import { nameOfKey } from '../../../replica/raft/registers/key-registers.ts';
+import { identity } from '../../histories/json.ts';
+import { Digest } from '../digest.ts';
 
 /** A write to the register `name`, or with the value undefined its deletion. */
 export type ReferenceChange = {

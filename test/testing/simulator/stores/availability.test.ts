@@ -1,11 +1,15 @@
 import { beforeEach, describe, expect, it } from 'vitest';
-import { membershipOf } from '../../../machines/raft/membership.ts';
-import { readNemesis } from '../../../src/testing/faults/grammar.ts';
-import { Availability, NodeAvailability, Unavailable } from '../../../src/testing/simulator/availability.ts';
-import { ConflictStoreRun } from '../../../src/testing/simulator/conflict-store-run.ts';
-import { LogRun, simulate } from '../../../src/testing/simulator/log-run.ts';
-import { CALM, drawOptions } from '../../../src/testing/simulator/options.ts';
-import { SOAK } from '../../support/more.ts';
+import { membershipOf } from '../../../../machines/raft/membership.ts';
+import { readNemesis } from '../../../../src/testing/faults/grammar.ts';
+import { CALM, drawOptions } from '../../../../src/testing/simulator/options.ts';
+import {
+  Availability,
+  NodeAvailability,
+  Unavailable,
+} from '../../../../src/testing/simulator/stores/availability.ts';
+import { ConflictStoreRun } from '../../../../src/testing/simulator/stores/conflict-store-run.ts';
+import { LogRun, simulate } from '../../../../src/testing/simulator/stores/log-run.ts';
+import { SOAK } from '../../../support/more.ts';
 
 const NAMES = ['n1', 'n2', 'n3'];
 const LIMIT_MS = 2000;

@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest';
-import type { IndicesResult, SessionsResult } from '../../../src/testing/histories/index.ts';
-import { type SimulationResult, simulate } from '../../../src/testing/simulator/log-run.ts';
-import { CALM, drawOptions, replayCommand } from '../../../src/testing/simulator/options.ts';
-import { MORE, SOAK, soakOnly } from '../../support/more.ts';
+import type { IndicesResult, SessionsResult } from '../../../../src/testing/histories/index.ts';
+import { CALM, drawOptions, replayCommand } from '../../../../src/testing/simulator/options.ts';
+import { type SimulationResult, simulate } from '../../../../src/testing/simulator/stores/log-run.ts';
+import { MORE, SOAK, soakOnly } from '../../../support/more.ts';
 
 /** Short runs of a cluster whose clients move between nodes and read from followers by token. */
 const SEEDS = SOAK ? 40 * MORE : 25;
