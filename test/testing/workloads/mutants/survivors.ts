@@ -57,9 +57,6 @@ export const SURVIVORS: Record<string, Record<string, readonly string[]>> = {
     'a follower may ignore clients': lacking('follower write'),
   },
   raft: {
-    'a follower may ignore clients': ['read', 'write', 'cas'].flatMap((type) =>
-      lacking(`(root) ${type}`, 'refuse'),
-    ),
     'the guard is false only for a planted bug': [
       'follower after electionTimeout [mayCampaign]: without mayCampaign',
     ],
