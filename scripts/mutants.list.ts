@@ -1216,8 +1216,8 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: 'progress: waiting clients excuse a release that hangs',
     file: 'src/testing/workloads/calm-load.ts',
-    search: 'this.#listQueued().find(isDue)',
-    replace: 'this.#listQueued().find(() => false)',
+    search: 'this.#listQueued(waiting).find(isDue)',
+    replace: 'this.#listQueued(waiting).find(() => false)',
     test: 'test/testing/workloads/progress.e2e.test.ts',
     title: 'holder can release',
   },

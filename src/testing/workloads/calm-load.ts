@@ -209,7 +209,7 @@ export class CalmLoad {
     return null;
   }
 
-  /** Runs so many bursts, and more while a kind is not served, or a request that never blocks is open. */
+  /** Runs so many bursts, and more while a kind is not served, or one of their requests that never blocks is open. */
   *#runBursts(least: number): Waiting<Stall | null> {
     const cluster = this.#cluster;
     const deadlineMs = cluster.nowMs() + cluster.limitMs;
@@ -219,6 +219,9 @@ export class CalmLoad {
       if (stall !== null) return stall;
     }
     while (cluster.listIdle().length < cluster.bursts.clients) cluster.reserveClient();
+    // These requests have been open since the first look. Each of their replies renews the time limit.
+    let waiting: readonly OpenCall[] | undefined;
+    let replyDeadlineMs = deadlineMs;
     for (let count = 1, isFirstLook = true; count <= MAX_BURSTS && !cluster.isOver(); count += 1) {
       yield* this.#burst();
       let stall = yield* this.#pause();
@@ -227,14 +230,18 @@ export class CalmLoad {
       for (const kind of this.#kinds.values())
         stall ??= yield* this.#askInTurn(kind, () => this.#drawCallOf(kind));
       if (stall !== null) return stall;
+      const open = this.#listOpen();
+      const remaining = waiting?.filter((call) => open.some((one) => isSameCall(one, call))) ?? open;
+      if (remaining.length !== waiting?.length) replyDeadlineMs = cluster.nowMs() + cluster.limitMs;
+      waiting = remaining;
       const isLate = cluster.nowMs() >= deadlineMs;
       // Asking the model is a search through the history, so the bursts in between go without.
       const isDue = (call: OpenCall) => !((isFirstLook || isLate) && this.#blocks([call]));
-      const queued = this.#listQueued().find(isDue);
+      const queued = this.#listQueued(waiting).find(isDue);
       const owed = [...this.#kinds.values()].filter((kind) => this.#isOwed(kind) && isDue(kind.latest!));
       if (queued === undefined && owed.length === 0) return null;
       const refused = owed.find(({ refusals }) => refusals >= cluster.servers.length);
-      if (isLate && queued !== undefined) return this.#blameSilence(queued);
+      if (queued !== undefined && cluster.nowMs() >= replyDeadlineMs) return this.#blameSilence(queued);
       if (isLate && refused !== undefined) return this.#blameRefusals(refused);
       isFirstLook = false;
       yield this.#backOff();
@@ -296,8 +303,7 @@ export class CalmLoad {
       yield* this.#giveUp();
     }
     for (let open = this.#listOpen(); open.length > 0 && !cluster.isOver(); open = this.#listOpen()) {
-      const isSame = (one: OpenCall, index: number) =>
-        one.client === open[index]!.client && one.request === open[index]!.request;
+      const isSame = (one: OpenCall, index: number) => isSameCall(one, open[index]!);
       const hasChanged = () => {
         const now = this.#listOpen();
         return cluster.isOver() || now.length !== open.length || !now.every(isSame);
@@ -362,10 +368,9 @@ export class CalmLoad {
     return this.#cluster.listOpen().filter(({ node }) => workload.needs !== 'one' || !away.includes(node));
   }
 
-  /** The open requests that can only be queued behind another one. */
-  #listQueued(): OpenCall[] {
+  /** Those of these requests that can only be queued behind another one. */
+  #listQueued(open: readonly OpenCall[]): OpenCall[] {
     const { workload, history } = this.#cluster;
-    const open = this.#listOpen();
     return open.length === 0 ? [] : (workload.listNonBlocking?.(open, history()) ?? []);
   }
 
@@ -431,6 +436,10 @@ export class CalmLoad {
     this.hasExcused ||= excuse !== false;
     return excuse !== false;
   }
+}
+
+function isSameCall(one: OpenCall, other: OpenCall): boolean {
+  return one.client === other.client && one.request === other.request;
 }
 
 function nameKind({ request, variant }: UnaddressedCall): string {

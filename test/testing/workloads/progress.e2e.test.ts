@@ -136,6 +136,13 @@ it.each([false, true])(
   },
 );
 
+it('sim passes a queue that always has a request that never blocks, if each one gets its reply', async () => {
+  expect(await judge('sim', 'lockWithStatus()', 'n1', '--concurrency 12')).toMatchObject({
+    status: 0,
+    text: expect.not.stringContaining('not fully checked'),
+  });
+});
+
 describe('a request without a reply', () => {
   const DOUBT = 'progress was not fully checked, because an operation either hangs or waits for a request';
 

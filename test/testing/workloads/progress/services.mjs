@@ -493,6 +493,43 @@ export function fairSemaphore(flaw) {
   });
 }
 
+/** A lock whose server takes all requests but `release` in the order of arrival, so that `status` often waits. */
+export function lockWithStatus() {
+  const mayProceed = (isHeld, { type }) => !isHeld || type !== 'acquire';
+  const serve = enqueueActions(({ context: { isHeld, queue }, enqueue }) => {
+    for (; queue.length > 0 && mayProceed(isHeld, queue[0]); queue = queue.slice(1)) {
+      isHeld ||= queue[0].type === 'acquire';
+      enqueue(send(queue[0].src, { type: `${queue[0].type}_ok` }));
+    }
+    enqueue.assign({ isHeld, queue });
+  });
+  const append = { actions: [assign({ queue: ({ context, event }) => [...context.queue, event] }), serve] };
+  const node = createMachine({
+    context: { isHeld: false, queue: [] },
+    on: {
+      acquire: append,
+      status: append,
+      release: { actions: [assign({ isHeld: false }), reply({ type: 'release_ok' }), serve] },
+    },
+  });
+  const { config } = LOCK_WORKLOAD.model;
+  const status = { actions: reply({ type: 'status_ok' }) };
+  const next =
+    (type) =>
+    ({ replies }) => ({ type: replies.at(-1)?.type === 'acquire_ok' ? 'release' : type });
+  const operation = { actions: send('n1', ({ event }) => event.request) };
+  const done = { actions: complete(({ event: { type } }) => ({ type })) };
+  return protocol({
+    roles: { server: { node, failures: 'none' } },
+    client: createMachine({ on: { operation, '*': done } }),
+    workload: {
+      model: createMachine({ ...config, on: { ...config.on, status } }),
+      operations: [next('acquire'), next('status'), next('status')],
+    },
+    network: { lossy: false, duplicating: false },
+  });
+}
+
 /** A store on one node that replies to every `cas` with this error. */
 export function storeWithoutCas(code) {
   const read = ({ context, event: { key } }) =>
