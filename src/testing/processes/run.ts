@@ -273,6 +273,9 @@ export class ProcessRun {
     const pace = new Pace(rate, this.#prng.fork(), this.#host.nowMs);
     const fromMs = this.sinceStartMs();
     this.#startFaults();
+    const { monitor } = this.#host;
+    if (monitor && this.options.nemesis.length === 0)
+      clients.waitWhileBlocked(monitor.protocol, workload, this.#timeoutMs);
     if (workload.script) clients.runScript(workload.script, Number.POSITIVE_INFINITY);
     else clients.run(pace);
     for (const [index, requests] of extraRequests.entries())

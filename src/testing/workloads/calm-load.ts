@@ -2,6 +2,7 @@ import { CLIENT_MUST_COMPLETE } from '../../maelstrom/protocol/chart-client.ts';
 import type { Prng } from '../../util/prng.ts';
 import { type HistoryEvent, hasDefiniteResult } from '../histories/history.ts';
 import { operations } from '../histories/operations.ts';
+import { NO_TIMEOUT_MS } from './client-driver.ts';
 import { isUnsupported } from './maelstrom.ts';
 import { describeAway, outsideAssumption, type ProgressRule, type Stall, type Waiting } from './progress.ts';
 import { held, type Judgement, limited, waived } from './verdict.ts';
@@ -93,8 +94,6 @@ const MAX_DRAWS = 200;
 const BACKOFF_MS = { first: 100, most: 1600 };
 /** After this time without a reply, the open requests are tested for whether one of them blocks. */
 const PATIENCE_MS = 1000;
-/** Clients without a chart wait until `giveUp`. */
-const NO_TIMEOUT_MS = 86_400_000;
 
 /** Completes "progress was not fully checked, because …". */
 const DOUBTS: { readonly [doubt in Doubt | 'rare kind']: string } = {
@@ -182,7 +181,7 @@ export class CalmLoad {
     let stall = yield* this.#pause();
     if (script !== undefined) stall ??= yield* this.#play(script);
     if (bursts > 0) stall ??= yield* this.#runBursts(bursts);
-    if (stall === null) yield* this.#giveUp();
+    if (stall === null && bursts > 0) yield* this.#giveUp();
     return cluster.isOver() ? null : stall;
   }
 

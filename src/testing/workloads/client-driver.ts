@@ -1,13 +1,15 @@
 import type { AnyEventObject } from 'xstate';
 import type { ChartClient } from '../../maelstrom/protocol/chart-client.ts';
-import type { ScriptedRequest } from '../../maelstrom/protocol/definition.ts';
+import type { ProtocolDefinition, ScriptedRequest } from '../../maelstrom/protocol/definition.ts';
 import type { Prng } from '../../util/prng.ts';
 import type { Recorder } from './recorder.ts';
 import { drawRequestTimes, nextRequest, toScriptedReply } from './requests.ts';
-import type { Call, CallOutcome, Clients, OpenCall, Reply, Request } from './workload.ts';
+import type { Call, CallOutcome, Clients, OpenCall, Reply, Request, Workload } from './workload.ts';
 
 /** How soon a client tries again to reach a node that is down. So its request is the first one to a restarted node. */
 export const RECONNECT_MS = 10;
+/** With this timeout, a client without a chart waits until the driver lets it give up. */
+export const NO_TIMEOUT_MS = 86_400_000;
 
 export type DriverOptions = {
   /** The workload's own clients, which choose the operations. */
@@ -43,6 +45,9 @@ export abstract class ClientDriver {
   readonly #processes = new Map<string, number>();
   /** The operations whose outcomes the clients wait for, by their labels. */
   readonly #busy = new Map<string, OpenCall>();
+  /** The calls that have outlasted their timeouts, because a request can block. */
+  readonly #kept = new WeakSet<OpenCall>();
+  #patience: { readonly timeoutMs: number; canBlock(calls: readonly OpenCall[]): boolean } | null = null;
   #nextProcess = 0;
   #nextClient: number;
 
@@ -66,9 +71,9 @@ export abstract class ClientDriver {
     return this.#addresses.keys();
   }
 
-  /** Whether a client without a chart waits for a reply. */
+  /** Whether a client without a chart waits for a reply or its timeout. */
   get awaitsReply(): boolean {
-    return this.charts.size === 0 && this.#busy.size > 0;
+    return this.charts.size === 0 && [...this.#busy.values()].some((call) => !this.#kept.has(call));
   }
 
   /** The name that nodes see for a client. */
@@ -79,14 +84,38 @@ export abstract class ClientDriver {
     return this.#addresses.get(label)!;
   }
 
+  /**
+   * Call it before a load without faults. Its clients then do not give up while a request that can block is open.
+   * Otherwise a lock would go to a client that never releases it, and that would excuse all later requests.
+   */
+  waitWhileBlocked(protocol: ProtocolDefinition, { listNonBlocking }: Workload, timeoutMs: number): void {
+    if (listNonBlocking === undefined || protocol.client !== null || protocol.mayIgnoreRequests) return;
+    const canBlock = (calls: readonly OpenCall[]) =>
+      listNonBlocking(calls, this.recorder.events).length < calls.length;
+    this.#patience = { timeoutMs, canBlock };
+  }
+
   /** Starts the clients of the load. @param awaitTurn calls `go` when the client may begin its next operation */
   protected runLoad(awaitTurn: (client: number, go: () => void) => void): void {
     for (let client = 0; client < this.#options.count; client += 1) {
       this.#processes.set(`c${client}`, this.reserveProcess());
-      const go = () =>
-        this.perform(`c${client}`, client, this.drawn.next(client), () => awaitTurn(client, go));
+      const go = () => this.#performUnderLoad(client, () => awaitTurn(client, go));
       awaitTurn(client, go);
     }
+  }
+
+  #performUnderLoad(client: number, done: OnOutcome): void {
+    const label = `c${client}`;
+    const call = this.drawn.next(client);
+    const patience = this.#patience;
+    if (patience === null) return this.perform(label, client, call, done);
+    this.perform(label, client, { ...call, timeoutMs: NO_TIMEOUT_MS }, done);
+    const open = this.#busy.get(label)!;
+    this.after(patience.timeoutMs, () => {
+      if (this.#busy.get(label) !== open) return;
+      if (patience.canBlock(this.listOpen())) this.#kept.add(open);
+      else this.timeOut(open.client);
+    });
   }
 
   /** Lets each client make its call after a delay, and go on as long as it continues. Each call waits for its node. */

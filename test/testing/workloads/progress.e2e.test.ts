@@ -143,6 +143,19 @@ it('sim passes a queue that always has a request that never blocks, if each one 
   });
 });
 
+describe.each(COMMANDS.slice(1))('%s with a load that ends while clients wait for a lock', (command) => {
+  const judgeLock = (wakes: boolean) =>
+    judge(command, `forwardedLock(${wakes})`, 'n1,n2', '--concurrency 4 --rate 100');
+
+  it('lets them go on waiting, so that the lock is not granted to a client that has given up', async () => {
+    expect(await judgeLock(true)).toMatchObject({
+      status: 0,
+      text: expect.not.stringContaining('not fully checked'),
+    });
+    expect(await judgeLock(false)).toMatchObject(failing('never replied to the "acquire"'));
+  });
+});
+
 describe('a request without a reply', () => {
   const DOUBT = 'progress was not fully checked, because an operation either hangs or waits for a request';
 
