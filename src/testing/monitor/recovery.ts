@@ -23,8 +23,11 @@ import type { PropertyMonitor } from './property-monitor.ts';
 
 /** The time after which the final reads are first tried during an outage. */
 const FIRST_LOOK_MS = 1000;
-/** Bursts of 300 ms. Most ticks are quiet, so that a node also meets a single request, and a batch that is not full. */
-const BURSTS = { count: 3, ticks: 15, shares: [0, 0, 0.1, 0.1, 0.5] };
+/**
+ * Bursts of about 300 ms. Most ticks are quiet, so that a node also meets a single request, and a batch that is not full.
+ * With the gaps, a request also arrives during the second or third round trip of another one.
+ */
+const BURSTS = { count: 3, ticks: 15, shares: [0, 0, 0.1, 0.1, 0.5], gapsMs: [0, 2, 4] };
 const MIN_CLIENTS = 3;
 
 /** What `Recovery` needs of a run of `sim` or `test` whose faults have ended. */

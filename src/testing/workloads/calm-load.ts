@@ -27,6 +27,8 @@ export type Bursts = {
   readonly count: number;
   readonly ticks: number;
   readonly shares: readonly number[];
+  /** The times between the requests of one tick, which the ticks take in turn. */
+  readonly gapsMs: readonly number[];
   /** So many requests are sent alone before the bursts, each followed by a pause. */
   readonly singles?: number;
   /** The least number of clients. */
@@ -285,7 +287,12 @@ export class CalmLoad {
       const idle = cluster.listIdle();
       const scale = Math.min(1, Math.max(MAX_ACTIVE_CLIENTS, bursts.clients) / idle.length);
       const share = scale * prng.pick(bursts.shares);
-      for (const client of idle) if (prng.chance(share)) this.#sendNext(client);
+      const gapMs = bursts.gapsMs[tick % bursts.gapsMs.length]!;
+      for (const client of idle) {
+        if (!prng.chance(share)) continue;
+        this.#sendNext(client);
+        if (gapMs > 0) yield { ms: gapMs };
+      }
       yield { ms: TICK_MS };
     }
   }

@@ -156,6 +156,14 @@ describe.each(COMMANDS.slice(1))('%s with a load that ends while clients wait fo
   });
 });
 
+it.each(['sim'] as const)(
+  '%s fails a node that drops requests only during its second call to a service',
+  async (command) => {
+    expect(await judge(command, 'twoCalls(false)')).toMatchObject({ status: 0 });
+    expect(await judge(command, 'twoCalls(true)')).toMatchObject(failing('never replied to the "stamp"'));
+  },
+);
+
 describe('a request without a reply', () => {
   const DOUBT = 'progress was not fully checked, because an operation either hangs or waits for a request';
 

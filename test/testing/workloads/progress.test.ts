@@ -17,7 +17,7 @@ function judgeRefusals(mustWait: (nowMs: number) => boolean | Doubt) {
     servers: ['n1'],
     away: [],
     limitMs: 30_000,
-    bursts: { count: 1, ticks: 1, shares: [1], clients: 1 },
+    bursts: { count: 1, ticks: 1, shares: [1], gapsMs: [0], clients: 1 },
     prng: new Prng(1),
     listIdle: () => [0],
     drawCall: () => call,

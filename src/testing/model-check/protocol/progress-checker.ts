@@ -53,7 +53,7 @@ const RANDOM_RUNS = { count: 100, steps: 200 };
 /** A run without faults needs a goal, but only the replies count. */
 const NO_GOAL = eventually(RECOVERY_RULE, () => true);
 /** In a burst, all clients send one request at the same moment. */
-const AT_ONCE = { ticks: 1, shares: [1] };
+const AT_ONCE = { ticks: 1, shares: [1], gapsMs: [0] };
 /** For a user's own workload. The second burst has the operations that depend on a reply. */
 const OWN_LOAD = { bursts: 2, clients: 3 };
 

@@ -117,7 +117,7 @@ export class WorkloadChecker {
     const { protocol, nodes } = this.#cluster;
     if (protocol.client === null || findWaiver(RECOVERY_RULE, protocol, nodes, run.down) !== null)
       return null;
-    const bursts = { count: 0, ticks: 0, shares: [], clients: 0 };
+    const bursts = { count: 0, ticks: 0, shares: [], gapsMs: [], clients: 0 };
     const calm = this.createCalmRun(run, { clients: this.createClients(), bursts }, true);
     const stall = calm.execute(new CalmLoad(calm).prepare());
     if (run.hasLeft) return null;

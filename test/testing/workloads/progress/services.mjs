@@ -394,6 +394,35 @@ export function gateway(refuses, options) {
   });
 }
 
+/** A server that makes two calls to a service for each batch. During the second one, it may drop further requests. */
+export function twoCalls(drops) {
+  const body = { type: 'ts' };
+  const respond = enqueueActions(({ context, enqueue }) => {
+    for (const request of context.queue) enqueue(reply(request, { type: 'stamp_ok' }));
+    enqueue.assign({ queue: [] });
+  });
+  const node = createMachine({
+    context: { queue: [] },
+    on: { stamp: { actions: assign({ queue: ({ context, event }) => [...context.queue, event] }) } },
+    initial: 'idle',
+    states: {
+      idle: { always: { guard: ({ context }) => context.queue.length > 0, target: 'first' } },
+      first: { invoke: { src: rpc, input: { dest: 'lin-tso', body }, onDone: 'second' } },
+      second: {
+        on: drops ? { stamp: {} } : {},
+        invoke: { src: rpc, input: { dest: 'lin-tso', body }, onDone: { target: 'idle', actions: respond } },
+      },
+    },
+  });
+  const request = { type: 'stamp' };
+  return protocol({
+    roles: { server: { node, failures: 'none' } },
+    workload: { operations: [request] },
+    requests: [request, request].map((one) => ['server', one]),
+    properties: [always('anything', () => true)],
+  });
+}
+
 /** A server that replies once it has four requests, and with `flushes` also after a while. */
 export function batches(flushes) {
   const flush = enqueueActions(({ context, enqueue }) => {
