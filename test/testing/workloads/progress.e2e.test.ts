@@ -156,7 +156,7 @@ describe.each(COMMANDS.slice(1))('%s with a load that ends while clients wait fo
   });
 });
 
-it.each(['sim'] as const)(
+it.each(['check', 'sim'] as const)(
   '%s fails a node that drops requests only during its second call to a service',
   async (command) => {
     expect(await judge(command, 'twoCalls(false)')).toMatchObject({ status: 0 });

@@ -81,7 +81,7 @@ export class ProgressChecker {
   /** Whether a verdict has depended on the history, so that equal nodes with another history need their own run. */
   #needsHistory: boolean;
   /** What the steps of the nodes have shown so far. */
-  #ofNodes = { hasMessages: false, hasTimers: false };
+  #ofNodes = { hasMessages: false, hasPeerMessages: false, hasTimers: false };
   #spent = 0;
 
   /** One checker for each rule that the protocol claims. */
@@ -237,7 +237,7 @@ export class ProgressChecker {
     const { network } = reactions.cluster.protocol;
     if (this.#mayBeLate() || crashesLeft < limits.crashes || lossesLeft < (limits.losses ?? 0)) return true;
     // On these networks, a state does not show which messages have arrived.
-    if (network.duplicating || network.ordered) return isLossy && this.#ofNodes.hasMessages;
+    if (network.duplicating || network.ordered) return isLossy && this.#ofNodes.hasPeerMessages;
     return locals.some((local) => this.#losesMessage(local));
   }
 

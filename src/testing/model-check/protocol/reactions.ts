@@ -101,6 +101,8 @@ export class Reactions {
   readonly ofNodes = {
     /** It has sent a message to a node or to a service. */
     hasMessages: false,
+    /** It has sent one to a node. The network loses no other. */
+    hasPeerMessages: false,
     hasTimers: false,
   };
   /** The outcomes of the steps that make choices. */
@@ -290,6 +292,7 @@ export class Reactions {
     const { nodes } = this.cluster;
     if (before.process < nodes.length) {
       this.ofNodes.hasMessages ||= sent.some(({ dest }) => !isClient(dest));
+      this.ofNodes.hasPeerMessages ||= sent.some(({ dest }) => nodes.includes(dest));
       this.ofNodes.hasTimers ||= timers.size > 0;
     }
     if (after !== before && (after.origin === null || after.depth > before.depth + 1)) {
