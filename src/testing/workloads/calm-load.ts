@@ -121,6 +121,8 @@ export class CalmLoad {
   /** The calls whose outcomes have not been counted yet. */
   readonly #calls = new Set<{ readonly kind: Kind; outcome(): CallOutcome | null }>();
   #doubt: keyof typeof DOUBTS | null = null;
+  /** Whether a client chart has ended an operation with an unknown outcome, in a run without faults. */
+  #hasGivenUp = false;
   /** The number of backoffs in this try. */
   #backoffs = 0;
   /** The position of the server that has served a single request last. */
@@ -147,6 +149,7 @@ export class CalmLoad {
     const waivers = [
       ...types.map((one) => `"${one}" was not required, because the nodes reply with the error 10`),
       ...(this.#toleratesSilence ? ['missing replies were allowed, because nodes may ignore requests'] : []),
+      ...(this.#hasGivenUp ? ['a reply may be missing, because a client chart gave up without a fault'] : []),
     ];
     return [
       doubt ? limited(rule, 'excuse', doubt) : held(rule),
@@ -356,6 +359,7 @@ export class CalmLoad {
   }
 
   #countOutcomes(): void {
+    const { clientKind, hadFaults } = this.#cluster;
     for (const call of this.#calls) {
       const { kind } = call;
       const outcome = call.outcome();
@@ -365,6 +369,7 @@ export class CalmLoad {
       if (hasDefiniteResult(outcome) || (isRefusal && this.#cluster.workload.refusalsServe))
         kind.isServed = true;
       kind.hasError10 ||= isUnsupported(outcome);
+      this.#hasGivenUp ||= outcome.type === 'info' && clientKind === 'chart' && !hadFaults;
     }
   }
 
