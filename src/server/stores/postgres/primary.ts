@@ -1,11 +1,18 @@
 import type pg from 'pg';
+import { monotonicMs } from '../../../host/clock.ts';
 import type { Logger } from '../../../host/log.ts';
 import { Host, isAway, type Use } from './host.ts';
 import type { HostConfigs } from './url.ts';
 
-/** A server that accepts writes. Each promotion raises the `timeline` of a `system`. Both are 0 if the server hides them. */
-type Candidate = { readonly host: Host; readonly system: string; readonly timeline: number };
+/** Each promotion raises the `timeline` of a `system`. */
+type History = { readonly system: string; readonly timeline: number };
+/** A server that accepts writes. */
+type Candidate = History & { readonly host: Host };
 
+/** The history of a server that hides it, and of a single host. */
+const UNKNOWN: History = { system: '0', timeline: 0 };
+/** The shortest interval between two rounds of probes. Statements start them, and a worker renews its lease as often. */
+const WATCH_MS = 500;
 /** The SQLSTATE of a server that cannot be used yet. */
 const CANNOT_CONNECT_NOW = '57P03';
 const IS_READ_ONLY = "select current_setting('transaction_read_only') as value";
@@ -24,7 +31,10 @@ export class Primary {
   readonly #log: Logger;
   /** The newest timeline that each system has shown. A host with an older one is a former primary. */
   readonly #newestTimelines = new Map<string, number>();
-  #current: Host | undefined;
+  /** The probes that are in progress. */
+  readonly #probes = new Map<Host, Promise<Candidate>>();
+  #current: Candidate | undefined;
+  #nextWatchMs = 0;
   #search: Promise<Host> | null = null;
 
   /** @param timeoutMs how long a host may take to connect, and to respond to a probe */
@@ -32,18 +42,20 @@ export class Primary {
     this.#hosts = configs.map((one) => new Host(one, timeoutMs));
     this.#timeoutMs = timeoutMs;
     this.#log = log;
-    if (this.#hosts.length === 1) this.#current = this.#hosts[0];
+    if (this.#hosts.length === 1) this.#current = { host: this.#hosts[0]!, ...UNKNOWN };
     const addresses = this.#hosts.map(({ address }) => address).join();
     this.title = `the database ${this.#hosts[0]!.database ?? 'without a name'} at ${addresses}`;
   }
 
   async connect(use: Use): Promise<pg.PoolClient> {
-    return (this.#current ?? (await this.#find())).connect(use);
+    if (this.#current === undefined) return (await this.#find()).connect(use);
+    this.#watch(this.#current);
+    return this.#current.host.connect(use);
   }
 
   /** Looks for a new primary after a failure. Statements go to the present one until there is another. */
   recheck(): void {
-    if (this.#hosts.length > 1 && this.#current !== undefined) this.#find().catch(() => {});
+    if (this.#hosts.length > 1 && this.#current !== undefined) this.#find().catch(ignore);
   }
 
   async close(): Promise<void> {
@@ -59,33 +71,66 @@ export class Primary {
 
   async #choose(): Promise<Host> {
     const results = await Promise.allSettled(this.#hosts.map((host) => this.#probe(host)));
-    const candidates = results.flatMap((result) => (result.status === 'fulfilled' ? result.value : []));
-    const newest = this.#newestTimelines;
-    for (const { system, timeline } of candidates)
-      newest.set(system, Math.max(timeline, newest.get(system) ?? 0));
-    const host = candidates.find(({ system, timeline }) => timeline === newest.get(system))?.host;
-    if (host === undefined) throw this.#explain(results);
-    if (host !== this.#current) this.#log.info(`the primary of ${this.title} is ${host.address}`);
-    this.#current = host;
-    return host;
+    const candidates = results
+      .flatMap((result) => (result.status === 'fulfilled' ? result.value : []))
+      .filter(({ system, timeline }) => timeline === this.#newestTimelines.get(system));
+    // If the timelines do not decide, an earlier host in the list may be a former primary that has come back.
+    const chosen = candidates.find(({ host }) => host === this.#current?.host) ?? candidates[0];
+    if (chosen === undefined) throw this.#explain(results);
+    this.#use(chosen);
+    return chosen.host;
   }
 
-  /** @throws Error if the host is unreachable or read-only */
-  async #probe(host: Host): Promise<Candidate> {
+  #use(candidate: Candidate): void {
+    if (candidate.host !== this.#current?.host)
+      this.#log.info(`the primary of ${this.title} is ${candidate.host.address}`);
+    this.#current = candidate;
+  }
+
+  /** Looks for a promotion. No statement fails on a former primary that keeps running without a synchronous standby. */
+  #watch({ system }: Candidate): void {
+    if (system === UNKNOWN.system || monotonicMs() < this.#nextWatchMs) return;
+    this.#nextWatchMs = monotonicMs() + WATCH_MS;
+    for (const host of this.#hosts) this.#probe(host).catch(ignore);
+  }
+
+  /**
+   * Asks a host for its timeline. If that is newer than the primary's, the host replaces it without a wait for others.
+   * @throws Error if the host is unreachable or read-only
+   */
+  #probe(host: Host): Promise<Candidate> {
+    const probe =
+      this.#probes.get(host) ??
+      this.#readHistory(host)
+        .then((history) => {
+          if (history === null) throw createAwayError('it is read-only');
+          const candidate = { host, ...history };
+          if (history.timeline > (this.#newestTimelines.get(history.system) ?? -1)) {
+            this.#newestTimelines.set(history.system, history.timeline);
+            if (history.system === this.#current?.system) this.#use(candidate);
+          }
+          return candidate;
+        })
+        .finally(() => this.#probes.delete(host));
+    this.#probes.set(host, probe);
+    return probe;
+  }
+
+  /** Returns null if the host is read-only. */
+  async #readHistory(host: Host): Promise<History | null> {
     const client = await host.connect('probes');
-    client.on('error', () => {});
+    client.on('error', ignore);
     const ask = async (text: string) =>
       (await client.query({ text, query_timeout: this.#timeoutMs } as pg.QueryConfig)).rows[0];
     try {
-      if ((await ask(IS_READ_ONLY)).value === 'on') throw createAwayError('it is read-only');
-      const { system, timeline } = await ask(HISTORY).catch((error) => {
-        // A managed service may deny these functions, or lack them.
-        if (!/^(?:42|0A)/.test(error.code)) throw error;
-        return { system: '0', timeline: '0' };
-      });
-      return { host, system, timeline: Number.parseInt(timeline, 16) };
-    } finally {
+      const row = (await ask(IS_READ_ONLY)).value === 'on' ? null : await ask(HISTORY);
+      client.off('error', ignore).release();
+      return row && { system: row.system, timeline: Number.parseInt(row.timeline, 16) };
+    } catch (error) {
       client.release(true);
+      // A managed service may deny these functions, or lack them.
+      if (/^(?:42|0A)/.test((error as pg.DatabaseError).code ?? '')) return UNKNOWN;
+      throw error;
     }
   }
 
@@ -105,3 +150,5 @@ export class Primary {
 function createAwayError(message: string): Error {
   return Object.assign(new Error(message), { code: CANNOT_CONNECT_NOW });
 }
+
+function ignore(): void {}

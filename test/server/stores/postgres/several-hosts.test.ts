@@ -1,9 +1,11 @@
+import { once } from 'node:events';
+import { type AddressInfo, createServer, type Socket } from 'node:net';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { connect } from '../../../../src/client/index.ts';
 import { DatabaseAway } from '../../../../src/server/stores/postgres/database.ts';
 import { parseUrl } from '../../../../src/server/stores/postgres/url.ts';
-import { hasPostgres, type PostgresServer } from '../../../support/postgres.ts';
-import { connected, startSynchronousPair, worker, write } from './workers.ts';
+import { hasPostgres, PostgresServer } from '../../../support/postgres.ts';
+import { connected, PATIENT, startSynchronousPair, worker, write } from './workers.ts';
 
 const urlOf = (...servers: readonly { port: number }[]) =>
   `postgres://app@${servers.map(({ port }) => `127.0.0.1:${port}`)}/postgres`;
@@ -57,3 +59,43 @@ it.runIf(hasPostgres)(
     expect(await listSteps(primary)).not.toContainEqual({ value: 'lost' });
   },
 );
+
+it.runIf(hasPostgres)('a worker leaves a former primary on which no statement fails', async () => {
+  const primary = await PostgresServer.start();
+  onTestFinished(() => primary.end());
+  const standby = await primary.copy();
+  onTestFinished(() => standby.end());
+  // A host that never responds must not delay the change: this lease is also the timeout of a probe.
+  const silent = createServer((socket) => socket.destroy()).listen(0, '127.0.0.1');
+  await once(silent, 'listening');
+  const store = urlOf(silent.address() as AddressInfo, primary, standby);
+  const node = await worker({ store, leaseMs: 10 * PATIENT.timeout });
+  const sockets: Socket[] = [];
+  silent.removeAllListeners('connection').on('connection', (socket) => sockets.push(socket));
+  onTestFinished(() => {
+    silent.close();
+    for (const socket of sockets) socket.destroy();
+  });
+  const countSteps = async (server: PostgresServer, value: string) =>
+    (await server.sql("select from actorum.history where event ->> 'value' = $1", [value])).length;
+  await node.send('register', 'a', write('before'));
+  await expect.poll(() => countSteps(standby, 'before').catch(() => 0), PATIENT).toBe(1);
+
+  await standby.promote();
+  await expect.poll(() => standby.sql('select from actorum.sessions'), PATIENT).toHaveLength(2);
+  await node.send('register', 'a', write('after'));
+  expect([await countSteps(primary, 'after'), await countSteps(standby, 'after')]).toEqual([0, 1]);
+
+  // Without timelines, a failed statement must not lead back to the host that comes first in the list.
+  for (const server of [primary, standby])
+    await server.sql('revoke execute on function pg_control_system from public');
+  await primary.sql('alter user app connection limit 0');
+  const database = connected(urlOf(primary, standby), 'actorum');
+  const readPort = () => database.read('select inet_server_port() as port');
+  expect(await readPort()).toEqual([{ port: standby.port }]);
+  await primary.sql('alter user app connection limit -1');
+  for (let round = 0; round < 10; round += 1) {
+    await expect(database.read('select 1 / 0')).rejects.toThrow('division by zero');
+    expect(await readPort()).toEqual([{ port: standby.port }]);
+  }
+});
