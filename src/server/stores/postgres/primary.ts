@@ -15,6 +15,7 @@ const UNKNOWN: History = { system: '0', timeline: 0 };
 const WATCH_MS = 500;
 /** The SQLSTATE of a server that cannot be used yet. */
 const CANNOT_CONNECT_NOW = '57P03';
+const READ_ONLY = 'it is read-only';
 const IS_READ_ONLY = "select current_setting('transaction_read_only') as value";
 const HISTORY = `select system_identifier::text as system, left(pg_walfile_name(pg_current_wal_lsn()), 8) as timeline
   from pg_control_system()`;
@@ -77,8 +78,20 @@ export class Primary {
     // If the timelines do not decide, an earlier host in the list may be a former primary that has come back.
     const chosen = candidates.find(({ host }) => host === this.#current?.host) ?? candidates[0];
     if (chosen === undefined) throw this.#explain(results);
+    if (this.#current === undefined) this.#warnOfUnusable(results);
     this.#use(chosen);
     return chosen.host;
+  }
+
+  /** A mistake in the address of a standby would otherwise show only in a failover. */
+  #warnOfUnusable(results: readonly PromiseSettledResult<Candidate>[]): void {
+    for (const [at, result] of results.entries()) {
+      if (result.status === 'fulfilled' || result.reason.message === READ_ONLY) continue;
+      const [address, { message, code }] = [JSON.stringify(this.#hosts[at]!.address), result.reason];
+      this.#log.warn(
+        `this worker cannot use the host ${address}, and needs it after a failover: ${message || code}`,
+      );
+    }
   }
 
   #use(candidate: Candidate): void {
@@ -103,7 +116,7 @@ export class Primary {
       this.#probes.get(host) ??
       this.#readHistory(host)
         .then((history) => {
-          if (history === null) throw createAwayError('it is read-only');
+          if (history === null) throw createAwayError(READ_ONLY);
           const candidate = { host, ...history };
           if (history.timeline > (this.#newestTimelines.get(history.system) ?? -1)) {
             this.#newestTimelines.set(history.system, history.timeline);

@@ -10,6 +10,7 @@ type Config = ClientConfig & Demands;
 export type HostConfigs = readonly [Config, Config?];
 
 const DEFAULT_PORT = 5432;
+const MAX_PORT = 65_535;
 /** The values of `target_session_attrs` that allow the primary. A worker uses no other server. */
 const SESSION_ATTRIBUTES = ['any', 'read-write', 'primary'];
 /** The `sslmode` values that permit an unencrypted connection. */
@@ -103,8 +104,8 @@ function listAddresses(listed: readonly ClientConfig[], given: Record<string, st
       'name one port for all hosts, or one for each',
     );
   if (hosts.length === 1) return [{}];
-  if (ports.some((port) => !/^\d*$/.test(port)))
-    throw new UsageError(`${option}: a port is not a number`, URL_HINT);
+  if (ports.some((port) => !/^\d*$/.test(port) || Number(port) > MAX_PORT))
+    throw new UsageError(`${option}: a port is not a number up to ${MAX_PORT}`, URL_HINT);
   return hosts.map((host, at) => ({
     host: host || 'localhost',
     port: Number(ports[at] ?? ports[0]) || DEFAULT_PORT,

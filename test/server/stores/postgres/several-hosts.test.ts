@@ -5,7 +5,7 @@ import { connect } from '../../../../src/client/index.ts';
 import { DatabaseAway } from '../../../../src/server/stores/postgres/database.ts';
 import { parseUrl } from '../../../../src/server/stores/postgres/url.ts';
 import { hasPostgres, PostgresServer } from '../../../support/postgres.ts';
-import { connected, PATIENT, startSynchronousPair, worker, write } from './workers.ts';
+import { captured, connected, PATIENT, startSynchronousPair, worker, write } from './workers.ts';
 
 const urlOf = (...servers: readonly { port: number }[]) =>
   `postgres://app@${servers.map(({ port }) => `127.0.0.1:${port}`)}/postgres`;
@@ -25,6 +25,12 @@ it.each([
   expect(new Set(configs.map(({ database }) => database))).toEqual(new Set(['shop']));
 });
 
+it.each(['1,x', '1,65536'])('refuses the ports %s', (ports) => {
+  expect(() => parseUrl(`postgres://one,two/shop?port=${ports}`, 'store')).toThrow(
+    'not a number up to 65535',
+  );
+});
+
 it.runIf(hasPostgres)(
   'a worker follows a failover, and the former primary acknowledges nothing',
   async () => {
@@ -34,7 +40,9 @@ it.runIf(hasPostgres)(
     await expect(withoutPrimary).rejects.toThrow(/no host is the primary.*ECONNREFUSED.*it is read-only/);
 
     // The former primary keeps running, and precedes the new one in the list.
-    const node = await worker({ store: urlOf({ port: 1 }, primary, standby), leaseMs: 1000 });
+    const log = captured();
+    const store = urlOf({ port: 1 }, primary, standby);
+    const node = await worker({ store, leaseMs: 1000, logLevel: 'warn' });
     const client = connect(node.url, { deadlineMs: 100_000 });
     onTestFinished(() => client.close());
     const listSteps = (server: PostgresServer) =>
@@ -42,6 +50,9 @@ it.runIf(hasPostgres)(
         "select event ->> 'value' as value from actorum.history where event ? 'value' order by index",
       );
     await client.actor('register', 'a').send(write('before'));
+    expect(log.filter((line) => line.includes('cannot use the host'))).toEqual([
+      expect.stringMatching(/"127.0.0.1:1".*ECONNREFUSED/),
+    ]);
     await standby.promote();
     await client.actor('register', 'a').send(write('after'));
     expect(await listSteps(standby)).toEqual([{ value: 'before' }, { value: 'after' }]);
