@@ -1,9 +1,10 @@
+import { ERROR } from '../../../machines/error-codes.ts';
 import { CLIENT_MUST_COMPLETE } from '../../maelstrom/protocol/chart-client.ts';
 import type { Prng } from '../../util/prng.ts';
 import { type HistoryEvent, hasDefiniteResult } from '../histories/history.ts';
 import { operations } from '../histories/operations.ts';
 import { NO_TIMEOUT_MS } from './client-driver.ts';
-import { isUnsupported } from './maelstrom.ts';
+import { hasErrorCode, isUnsupported } from './maelstrom.ts';
 import { describeAway, outsideAssumption, type ProgressRule, type Stall, type Waiting } from './progress.ts';
 import { held, type Judgement, limited, waived } from './verdict.ts';
 import type {
@@ -121,7 +122,7 @@ export class CalmLoad {
   /** The calls whose outcomes have not been counted yet. */
   readonly #calls = new Set<{ readonly kind: Kind; outcome(): CallOutcome | null }>();
   #doubt: keyof typeof DOUBTS | null = null;
-  /** Whether a client chart has ended an operation with an unknown outcome, in a run without faults. */
+  /** Whether a client chart has ended an operation with the error 0, in a run without faults. */
   #hasGivenUp = false;
   /** The number of backoffs in this try. */
   #backoffs = 0;
@@ -369,7 +370,7 @@ export class CalmLoad {
       if (hasDefiniteResult(outcome) || (isRefusal && this.#cluster.workload.refusalsServe))
         kind.isServed = true;
       kind.hasError10 ||= isUnsupported(outcome);
-      this.#hasGivenUp ||= outcome.type === 'info' && clientKind === 'chart' && !hadFaults;
+      this.#hasGivenUp ||= hasErrorCode(outcome, ERROR.timeout) && clientKind === 'chart' && !hadFaults;
     }
   }
 

@@ -34,9 +34,14 @@ export function clientTimeoutMs(
   return (hasCrashes ? undefined : timeoutMs) ?? Math.max(1000, 10 * meanLatencyMs);
 }
 
+/** Whether the reply was an error with this code. */
+export function hasErrorCode({ error = '' }: CallOutcome, code: number): boolean {
+  return error.split(':')[0] === `code ${code}`;
+}
+
 /** Whether a node has replied with the error 10, "not supported". */
-export function isUnsupported({ error = '' }: CallOutcome): boolean {
-  return error.split(':')[0] === `code ${ERROR.notSupported}`;
+export function isUnsupported(outcome: CallOutcome): boolean {
+  return hasErrorCode(outcome, ERROR.notSupported);
 }
 
 /** As in Maelstrom, a client always uses the same node, unless the members change. */
