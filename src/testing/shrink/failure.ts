@@ -23,9 +23,10 @@ export function isFromHistory({ cause }: RunResult): boolean {
 /** Equal for two runs that violate the same property, whichever nodes and values they name; null for a run that passes. */
 export function kindOfFailure({ cause }: RunResult): string | null {
   if (cause === null) return null;
-  if (cause.kind === 'missing-reply') return `${cause.kind} ${cause.call.request.type}`;
+  // A replay draws other bursts, so a busy node may lose a request of another type.
+  if (cause.kind === 'missing-reply') return cause.kind;
   // The checker of echo reports a missing reply itself, but only in a run without faults.
-  if (cause.kind === 'anomaly' && cause.type === 'missing-echo') return 'missing-reply echo';
+  if (cause.kind === 'anomaly' && cause.type === 'missing-echo') return 'missing-reply';
   return Object.values(cause).join(' ');
 }
 
