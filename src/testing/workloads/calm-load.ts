@@ -108,9 +108,9 @@ const DOUBTS: { readonly [doubt in Doubt | 'rare kind']: string } = {
 const ADVICE = {
   chart: `Either the nodes are stuck, or the client is: ${CLIENT_MUST_COMPLETE}`,
   default:
-    'A node must reply, if only with an error. If nodes may ignore requests, declare mayIgnoreRequests: true, or add a client chart that retries',
+    'A busy node must keep the request, or reply with an error. If nodes may ignore requests, declare mayIgnoreRequests: true, or add a client chart that retries',
   program:
-    'A node must reply, if only with an error. If nodes may ignore requests, add --may-ignore-requests',
+    'A busy node must keep the request, or reply with an error. If nodes may ignore requests, add --may-ignore-requests',
 };
 
 /** Applies the rule to one run. */
