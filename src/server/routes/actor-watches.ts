@@ -4,9 +4,10 @@ import { fromJson, type JsonText, jsonObject, toJson } from '../../../machines/j
 import type { ProgressMark } from '../../client/wire/progress.ts';
 import { DELTA_JSON, deriveBase } from '../../client/wire/snapshot-deltas.ts';
 import { NamedTimers, yieldToEventLoop } from '../../host/clock.ts';
+import { listStates } from '../../runtime/introspection/machines.ts';
 import { isCount, isFields } from '../../wire/values.ts';
 import type { ChangeSink, PreparedStream } from '../actors/actor-service.ts';
-import { type ActorType, listStates } from '../actors/model/actor-types.ts';
+import type { ActorType } from '../actors/model/actor-types.ts';
 import { parseBody } from '../actors/model/bodies.ts';
 import { isActiveIn } from '../actors/model/migration.ts';
 import { nameOf } from '../actors/model/record.ts';

@@ -1,6 +1,7 @@
 import type { AnyStateMachine, AnyStateNode, AnyTransitionDefinition } from 'xstate';
 import type { ProtocolDefinition } from '../../maelstrom/protocol/definition.ts';
 import { eventText, guardText } from '../../runtime/introspection/labels.ts';
+import { listStates } from '../../runtime/introspection/machines.ts';
 import { hash } from '../../util/hash.ts';
 
 /** Names the states and transitions of a user's chart and of its children, for reports on what no run has tested. */
@@ -12,11 +13,6 @@ export type Charts = Pick<ProtocolDefinition, 'roles' | 'client'>;
 
 /** The id that XState gives to a machine without one. */
 const NO_ID = '(machine)';
-
-/** A state and all states within it. */
-export function listStates(state: AnyStateNode): AnyStateNode[] {
-  return [state, ...Object.values(state.states).flatMap(listStates)];
-}
 
 /**
  * The charts of a protocol and their children, each with the words that follow the names of its states. Machines that

@@ -1,7 +1,7 @@
 // A replay draws other bursts, in which a busy node may first lose a request of another type. The shrinker took that for
 // another failure, and printed the whole run.
 import { expect, it } from 'vitest';
-import { assign, setup } from 'xstate';
+import { type AnyEventObject, assign, setup } from 'xstate';
 import { protocol, reply, rpc } from '../../../src/maelstrom/protocol/index.ts';
 import { shrinkFailure } from '../../../src/testing/shrink/index.ts';
 import { ProtocolRun } from '../../../src/testing/simulator/protocol-run.ts';
@@ -17,15 +17,19 @@ const passOn = (field: 'output' | 'error') => ({
 });
 
 /** It passes each request to a service, and ignores those that arrive meanwhile. */
-const node = setup({ actions: { keep: assign({ request: ({ event }) => event }) } }).createMachine({
+const node = setup({
+  types: { context: {} as { request: AnyEventObject | null } },
+  actors: { rpc },
+  actions: { keep: assign({ request: ({ event }) => event }) },
+}).createMachine({
   context: { request: null },
   initial: 'idle',
   states: {
     idle: { on: { read: accept, write: accept, cas: accept } },
     busy: {
       invoke: {
-        src: rpc,
-        input: ({ context: { request } }) => ({ dest: 'lin-kv', body: { ...request, src: undefined } }),
+        src: 'rpc',
+        input: ({ context: { request } }) => ({ dest: 'lin-kv', body: { ...request!, src: undefined } }),
         onDone: passOn('output') as never,
         onError: passOn('error') as never,
       },

@@ -1,6 +1,6 @@
-import type { AnyActorLogic, AnyStateMachine, AnyStateNode } from 'xstate';
+import type { AnyActorLogic, AnyStateMachine } from 'xstate';
 import type { Json } from '../../../../machines/json.ts';
-import { checkXStateVersion, MODULE_MACHINES } from '../../../runtime/introspection/machines.ts';
+import { checkXStateVersion, listStates, MODULE_MACHINES } from '../../../runtime/introspection/machines.ts';
 import { findUnknownNames } from '../../../runtime/introspection/unknown-names.ts';
 import { hash } from '../../../util/hash.ts';
 import { UsageError } from '../../../util/usage.ts';
@@ -417,11 +417,6 @@ function listNamedLogics(machine: AnyStateMachine): Parameters<typeof checkSourc
     ...Object.keys(machine.implementations.actors).map((src) => ({ id: src, src })),
     ...invokes.filter(({ src }) => String(src).startsWith(INLINE_INVOKE)),
   ].map(({ id, src }) => [id, findInvokedLogic(machine, String(src))]);
-}
-
-/** Returns a state node and all of its descendants. */
-export function listStates(node: AnyStateNode): readonly AnyStateNode[] {
-  return [node, ...Object.values(node.states).flatMap(listStates)];
 }
 
 /** Returns a machine and every machine that it can invoke or spawn, directly or indirectly. */

@@ -1,5 +1,6 @@
+import { listStates } from '../../../runtime/introspection/machines.ts';
 import { hash } from '../../../util/hash.ts';
-import { type ActorType, type ActorTypes, listStates } from '../../actors/model/actor-types.ts';
+import type { ActorType, ActorTypes } from '../../actors/model/actor-types.ts';
 
 /**
  * The fingerprint of each actor type that a worker runs. Workers compare these to detect a rolling deploy. A
