@@ -9,7 +9,7 @@ import type { Visit } from './visit.ts';
 
 type AnyModel = PartialModel<AnyStateMachine>;
 
-/** The search of the real machine, and that of its chart for what is left. */
+/** The search of the real machine, and a search of its chart for the transitions that no real path takes. */
 export type Exploration = {
   readonly real: Search;
   /** Null if the real machine has left nothing, or the model chooses its own events. */
