@@ -150,7 +150,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: 'tokens: a synced node ignores removed tombstones',
     file: 'src/replica/gossip/gossip.ts',
-    search: 'return this.#host.onSync(message);',
+    search: 'return this.#deps.onSync(message);',
     replace: 'return;',
     test: 'test/replica/gossip/session-tokens.test.ts',
     title: 'a new disk learns of removed tombstones',

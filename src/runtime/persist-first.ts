@@ -1,7 +1,7 @@
 import type { Disk, DiskFailure, DiskWrite } from './ports.ts';
 
 /** The callbacks of `PersistFirst`. */
-export type PersistFirstHost<T> = {
+export type PersistFirstDependencies<T> = {
   /** The write that this item depends on is durable. */
   release(item: T): void;
   /** A sync has ended, and the items that it released are handled. They may have opened a turn. */
@@ -22,7 +22,7 @@ export type PersistFirstHost<T> = {
  */
 export class PersistFirst<T> {
   readonly #disk: Disk;
-  readonly #host: PersistFirstHost<T>;
+  readonly #deps: PersistFirstDependencies<T>;
   #waiting: { readonly item: T; readonly sync: number }[] = [];
   #nextSync = 1;
   /** The latest sync that has ended. */
@@ -32,9 +32,9 @@ export class PersistFirst<T> {
   #isReleasing = false;
   #hasFailed = false;
 
-  constructor(disk: Disk, host: PersistFirstHost<T>) {
+  constructor(disk: Disk, deps: PersistFirstDependencies<T>) {
     this.#disk = disk;
-    this.#host = host;
+    this.#deps = deps;
   }
 
   /** The sync that makes the writes of this turn durable. */
@@ -76,7 +76,7 @@ export class PersistFirst<T> {
   put(item: T, sync: number): void {
     if (this.#hasFailed) return;
     // During a release the item joins the queue, so that it cannot overtake earlier ones.
-    if (this.isDurable(sync) && !this.#isReleasing) this.#host.release(item);
+    if (this.isDurable(sync) && !this.#isReleasing) this.#deps.release(item);
     else this.#waiting.push({ item, sync });
   }
 
@@ -100,7 +100,7 @@ export class PersistFirst<T> {
     this.#hasFailed = true;
     const waiting = this.#waiting.map(({ item }) => item);
     this.#waiting = [];
-    this.#host.onFailure(failure, waiting);
+    this.#deps.onFailure(failure, waiting);
   }
 
   #releaseDurable(): void {
@@ -110,9 +110,9 @@ export class PersistFirst<T> {
       // Search again each time: a released item may cause a write, a sync, other items or a failure.
       const position = this.#waiting.findIndex(({ sync }) => sync <= this.#durableSync);
       if (position < 0) break;
-      for (const { item } of this.#waiting.splice(position, 1)) this.#host.release(item);
+      for (const { item } of this.#waiting.splice(position, 1)) this.#deps.release(item);
     }
     this.#isReleasing = false;
-    if (!this.#hasFailed) this.#host.onSync();
+    if (!this.#hasFailed) this.#deps.onSync();
   }
 }

@@ -49,7 +49,7 @@ const FIRST_CONTACT_TIMEOUT_MS = 1500;
 const PUSH_RETRY_MS = 500;
 
 /** The settings and callbacks that `Gossip` needs from its replica. */
-export type GossipHost = {
+export type GossipDependencies = {
   readonly id: string;
   /** The delay before the first message to a peer, which gives the peer time to start. */
   readonly startDelayMs: number;
@@ -81,11 +81,11 @@ export type GossipHost = {
    */
   merge(item: Item, from: string): void;
   onChange(item: Item): void;
-  /** Called when a tombstone is garbage-collected. The host must never reuse the tombstone's version counters. */
+  /** Called when a tombstone is garbage-collected. The replica must never reuse the tombstone's version counters. */
   onDrop(item: Item): void;
-  /** Called when this node increases its epoch (restart number). The host must persist the new value. */
+  /** Called when this node increases its epoch (restart number). The replica must persist the new value. */
   onEpoch(epoch: number): void;
-  /** Called when the cluster's metadata or this node's clock changes. The host must persist the new value. */
+  /** Called when the cluster's metadata or this node's clock changes. The replica must persist the new value. */
   onMetadata(after: Metadata, before: Metadata): void;
   onClock(clock: VersionVector): void;
   /** Called once for each start of a node of another cluster that contacts this one. */
@@ -140,7 +140,7 @@ export class Gossip {
   readonly metadata: ClusterMetadata;
   readonly clock: NodeClock;
   readonly receipts: Receipts;
-  readonly #host: GossipHost;
+  readonly #deps: GossipDependencies;
   readonly #steps: Subject<ActorStep>;
   /** The other members, and the nodes outside the membership that have contacted this one. */
   readonly #peers = new Map<string, Peer>();
@@ -167,27 +167,27 @@ export class Gossip {
   /** True once the disk has failed. The node then stops gossiping. */
   #isStopped = false;
 
-  constructor(host: GossipHost, initialState: InitialState, steps: Subject<ActorStep>) {
-    this.#host = host;
+  constructor(deps: GossipDependencies, initialState: InitialState, steps: Subject<ActorStep>) {
+    this.#deps = deps;
     this.#steps = steps;
-    this.#epoch = host.epoch;
+    this.#epoch = deps.epoch;
     this.items = initialState.items;
     this.metadata = new ClusterMetadata(initialState.metadata, (after, before) =>
       this.#applyMetadata(after, before),
     );
-    this.clock = new NodeClock(initialState.clock, this.metadata, host.onClock);
+    this.clock = new NodeClock(initialState.clock, this.metadata, deps.onClock);
     this.receipts = new Receipts({
-      timers: host.timers,
+      timers: deps.timers,
       retryMs: PUSH_RETRY_MS,
       push: (id) => this.pushShared(id),
-      endTurn: host.endTurn,
+      endTurn: deps.endTurn,
     });
     this.#tombstones = new Tombstones({
       items: this.items,
-      graceMs: host.graceMs,
-      nowMs: host.nowMs,
-      mayDrop: host.mayDrop,
-      onDrop: host.onDrop,
+      graceMs: deps.graceMs,
+      nowMs: deps.nowMs,
+      mayDrop: deps.mayDrop,
+      onDrop: deps.onDrop,
       onStep: (step) => {
         if (steps.observed) emit(steps, step);
       },
@@ -203,7 +203,7 @@ export class Gossip {
 
   start(): void {
     this.#scheduleSweep();
-    this.#startedMs = this.#host.nowMs();
+    this.#startedMs = this.#deps.nowMs();
     this.#applyMembers();
   }
 
@@ -233,7 +233,7 @@ export class Gossip {
   get progress(): PeerProgress[] {
     return this.#otherMembers.map((name) => {
       const { lastHeardMs, synced, size, space, comparedMs, clockSkewMs } = this.#peers.get(name)!;
-      const lagMs = this.#host.nowMs() - comparedMs;
+      const lagMs = this.#deps.nowMs() - comparedMs;
       return { name, contact: this.#assessContact(lastHeardMs), synced, size, space, lagMs, clockSkewMs };
     });
   }
@@ -247,7 +247,7 @@ export class Gossip {
   }
 
   #assessContact(heardMs: number | null): PeerProgress['contact'] {
-    const { nowMs, replyTimeoutMs } = this.#host;
+    const { nowMs, replyTimeoutMs } = this.#deps;
     if (heardMs === null)
       return nowMs() - this.#startedMs < FIRST_CONTACT_TIMEOUT_MS ? 'unknown' : 'unreachable';
     return nowMs() - heardMs < Math.max(UNREACHABLE_AFTER_MS, 2 * replyTimeoutMs)
@@ -256,12 +256,12 @@ export class Gossip {
   }
 
   get #otherMembers(): string[] {
-    return this.metadata.members.filter((name) => name !== this.#host.id);
+    return this.metadata.members.filter((name) => name !== this.#deps.id);
   }
 
   #applyMetadata(after: Metadata, before: Metadata): void {
     if (!sameJson(after.memberships, before.memberships)) this.#applyMembers();
-    this.#host.onMetadata(after, before);
+    this.#deps.onMetadata(after, before);
     for (const peer of this.#peers.values()) if (peer.link.peerEpoch > 0) this.#sendHello(peer);
   }
 
@@ -272,7 +272,7 @@ export class Gossip {
   }
 
   #addPeer(name: string): Peer {
-    const { id, seed, intervalMs, startDelayMs, replyTimeoutMs } = this.#host;
+    const { id, seed, intervalMs, startDelayMs, replyTimeoutMs } = this.#deps;
     const peer: Peer = {
       name,
       link: new PeerLink(),
@@ -286,7 +286,7 @@ export class Gossip {
       needsUrgentSync: false,
       synced: null,
       size: 0,
-      comparedMs: this.#host.nowMs(),
+      comparedMs: this.#deps.nowMs(),
       openedWallMs: 0,
       clockSkewMs: 0,
       space: 'free',
@@ -311,7 +311,7 @@ export class Gossip {
    */
   #replicatesTo({ name, synced }: Peer): boolean {
     const { members } = this.metadata;
-    const { id } = this.#host;
+    const { id } = this.#deps;
     return (
       members.includes(name) &&
       (members.includes(id) || (this.metadata.hasEverBeenMember(id) && synced === null))
@@ -334,7 +334,7 @@ export class Gossip {
   storeItem(item: Item): void {
     const id = buildItemId(item);
     this.items.set(id, serializeItem(item));
-    this.#host.onChange(item);
+    this.#deps.onChange(item);
     this.#tombstones.track(id, isTombstone(item));
     this.#scheduleSweep();
     // If a merge changes an item that is already queued for pushing, push the merged version.
@@ -422,7 +422,7 @@ export class Gossip {
       peer.sync = null;
       emit(peer.actor.inbox, { type: 'peer.met' });
     }
-    if (isAccepted || isNewIncarnation) peer.lastHeardMs = this.#host.nowMs();
+    if (isAccepted || isNewIncarnation) peer.lastHeardMs = this.#deps.nowMs();
     if (needsHello) this.#sendHello(peer);
     if (!isAccepted) return;
     if ('items' in message && !this.#hasRoomFor(message.items)) this.#decline(peer, message);
@@ -431,12 +431,12 @@ export class Gossip {
   }
 
   get #isFull(): boolean {
-    return !this.#host.hasRoomFor({ addsKey: true, hasValue: true });
+    return !this.#deps.hasRoomFor({ addsKey: true, hasValue: true });
   }
 
   #hasRoomFor(items: readonly PackedItem[]): boolean {
     const fits = (item: Item) =>
-      this.#host.hasRoomFor({ addsKey: !this.items.has(buildItemId(item)), hasValue: !isTombstone(item) });
+      this.#deps.hasRoomFor({ addsKey: !this.items.has(buildItemId(item)), hasValue: !isTombstone(item) });
     return !this.#isFull || items.map(unpackItem).every(fits);
   }
 
@@ -455,10 +455,10 @@ export class Gossip {
   /** Returns the sender of a message, or null unless it is known to belong to this cluster. */
   #identifySender(message: GossipMessage): Peer | null {
     const { from, epoch, digest } = message;
-    if (from === this.#host.id) return null;
+    if (from === this.#deps.id) return null;
     const peer = this.#peers.get(from);
     const foreignNode = this.#foreignNodes.get(from);
-    if (foreignNode?.epoch === epoch) foreignNode.heardMs = this.#host.nowMs();
+    if (foreignNode?.epoch === epoch) foreignNode.heardMs = this.#deps.nowMs();
     if (message.type === 'gossip.hello' && epoch > 0) return this.#identifyHelloSender(message);
     const isMerged = digest === this.metadata.digest || digest === peer?.mergedDigest;
     if (peer !== undefined && isMerged) return peer;
@@ -473,8 +473,8 @@ export class Gossip {
     }
     // Respond only once, or two nodes of different clusters would respond to each other forever.
     if (this.#foreignNodes.get(from)?.epoch === epoch) return null;
-    this.#foreignNodes.set(from, { epoch, heardMs: this.#host.nowMs() });
-    this.#host.onForeignNode(from, metadata);
+    this.#foreignNodes.set(from, { epoch, heardMs: this.#deps.nowMs() });
+    this.#deps.onForeignNode(from, metadata);
     this.#sendHello({ name: from, link: new PeerLink() });
     return null;
   }
@@ -493,8 +493,8 @@ export class Gossip {
   }
 
   #raiseEpoch(knownEpoch: number): void {
-    this.#epoch = chooseEpochAfter(knownEpoch, `${this.#host.seed} ${this.#host.epoch}`);
-    this.#host.onEpoch(this.#epoch);
+    this.#epoch = chooseEpochAfter(knownEpoch, `${this.#deps.seed} ${this.#deps.epoch}`);
+    this.#deps.onEpoch(this.#epoch);
   }
 
   #handleMessage(peer: Peer, message: GossipMessage): void {
@@ -502,9 +502,9 @@ export class Gossip {
       case 'gossip.hello':
         return this.#handleHello(peer, message);
       case 'gossip.synced':
-        peer.comparedMs = this.#host.nowMs();
+        peer.comparedMs = this.#deps.nowMs();
         this.clock.advance(message.clock);
-        return this.#host.onSync(message);
+        return this.#deps.onSync(message);
       case 'gossip.push':
         this.#handlePush(peer, message);
         if (message.receipt !== undefined)
@@ -518,7 +518,7 @@ export class Gossip {
         if (this.#isRefilling) return this.#postponeRound(peer);
         const { found } = this.#compare(message);
         if (step === 0 && message.ranges[0]?.[0] === '' && isNothing(found))
-          peer.comparedMs = this.#host.nowMs();
+          peer.comparedMs = this.#deps.nowMs();
         return emit(peer.actor.inbox, { type: 'step.asked', round, step, response: found });
       }
       case 'gossip.differ':
@@ -583,7 +583,7 @@ export class Gossip {
     // The peer has read its clock between the request and the response, so a delay never counts as skew.
     if (step === 1)
       peer.clockSkewMs =
-        Math.max(0, summary.wallMs - this.#host.wallMs()) + Math.min(0, summary.wallMs - peer.openedWallMs);
+        Math.max(0, summary.wallMs - this.#deps.wallMs()) + Math.min(0, summary.wallMs - peer.openedWallMs);
     sync.peerSummary ??= summary;
     if (cut && summary.isFilled && !this.#isRefilling && this.#lacksData) this.#refillSource = peer;
     // A peer whose clock has gone back has lost data, so the ranges that are finished prove nothing.
@@ -591,7 +591,7 @@ export class Gossip {
   }
 
   get #lacksData(): boolean {
-    return !this.#host.summarize().isFilled && !this.progress.some(({ synced }) => synced === 'filled');
+    return !this.#deps.summarize().isFilled && !this.progress.some(({ synced }) => synced === 'filled');
   }
 
   /** During a refill, only this node's rounds with the source run. Any other would transfer the same items again. */
@@ -610,8 +610,8 @@ export class Gossip {
     const mustWait = peer.wasDeclined || (this.#isRefilling && peer !== this.#refillSource);
     peer.wasDeclined = false;
     if (mustWait) return this.#postponeRound(peer);
-    peer.openedWallMs = this.#host.wallMs();
-    peer.sync ??= new PeerSync(this.clock.vector, this.#host.nowMs());
+    peer.openedWallMs = this.#deps.wallMs();
+    peer.sync ??= new PeerSync(this.clock.vector, this.#deps.nowMs());
     this.#send(peer, {
       type: 'gossip.compare',
       round,
@@ -628,13 +628,13 @@ export class Gossip {
     if (!sync.isComplete) return;
     peer.sync = null;
     peer.patience = 1;
-    peer.comparedMs = this.#host.nowMs();
+    peer.comparedMs = this.#deps.nowMs();
     peer.syncedAtMs = sync.startedAtMs;
     if (peer.synced !== 'filled') peer.synced = sync.peerSummary.isFilled ? 'filled' : 'unfilled';
     this.clock.advance(sync.peerSummary.clock);
-    this.#host.onSync(sync.peerSummary);
+    this.#deps.onSync(sync.peerSummary);
     if (this.clock.covers(sync.peerSummary.clock, sync.clock)) return;
-    const { removedTs } = this.#host.summarize();
+    const { removedTs } = this.#deps.summarize();
     this.#send(peer, { type: 'gossip.synced', clock: sync.clock, removedTs });
   }
 
@@ -645,7 +645,7 @@ export class Gossip {
     for (const item of items.map(unpackItem)) {
       const id = buildItemId(item);
       const before = this.items.text(id);
-      this.#host.merge(item, from);
+      this.#deps.merge(item, from);
       if (this.items.text(id) !== before) changedItemCount += 1;
       else if (this.items.isSyncStopped(id) && serializeItem(item) !== before)
         this.#tombstones.restartCollection(id);
@@ -678,10 +678,10 @@ export class Gossip {
         const { round, step, findings } = effect;
         const summary = {
           clock: this.clock.vector,
-          ...this.#host.summarize(),
+          ...this.#deps.summarize(),
           size: this.items.size,
           isFull: this.#isFull,
-          wallMs: this.#host.wallMs(),
+          wallMs: this.#deps.wallMs(),
         };
         return this.#send(peer, {
           type: 'gossip.differ',
@@ -697,18 +697,18 @@ export class Gossip {
       case 'timer.set':
         return this.#setTimer(peer, effect);
       case 'timer.clear':
-        return this.#host.timers.clear(`gossip ${peer.name} ${effect.timer}`);
+        return this.#deps.timers.clear(`gossip ${peer.name} ${effect.timer}`);
     }
   }
 
   #setTimer(peer: Peer, { timer, ms }: Extract<GossipEffect, { type: 'timer.set' }>): void {
-    this.#host.timers.set(`gossip ${peer.name} ${timer}`, timer === 'reply' ? peer.patience * ms : ms, () => {
+    this.#deps.timers.set(`gossip ${peer.name} ${timer}`, timer === 'reply' ? peer.patience * ms : ms, () => {
       if (this.#isStopped) return;
       const { round, step } = peer.actor.snapshot.context;
       if (timer === 'reply') peer.timedOut ??= { round, step };
       if (timer === 'reply' && peer.space === 'full') peer.space = 'declining';
       emit(peer.actor.inbox, { type: `${timer}.timeout` });
-      this.#host.endTurn();
+      this.#deps.endTurn();
     });
   }
 
@@ -727,12 +727,12 @@ export class Gossip {
 
   #send({ name, link }: Pick<Peer, 'name' | 'link'>, content: Content): void {
     const body = { ...link.headerFields(this.#epoch), digest: this.metadata.digest, ...content };
-    this.#host.send(name, body as { readonly [name: string]: Json });
+    this.#deps.send(name, body as { readonly [name: string]: Json });
   }
 
   /** Returns the latest known epoch (restart number) of every node, ordered by node name; 0 if it is unknown. */
   #listEpochs(): readonly number[] {
-    const { id } = this.#host;
+    const { id } = this.#deps;
     return this.metadata.members.map((name) =>
       name === id ? this.#epoch : (this.#peers.get(name)?.link.peerEpoch ?? 0),
     );
@@ -741,12 +741,12 @@ export class Gossip {
   #scheduleSweep(): void {
     if (this.#isSweepScheduled || !this.#tombstones.needsSweep) return;
     this.#isSweepScheduled = true;
-    this.#host.timers.set('gossip sweep', this.#host.intervalMs, () => {
+    this.#deps.timers.set('gossip sweep', this.#deps.intervalMs, () => {
       this.#isSweepScheduled = false;
       if (this.#isStopped) return;
       this.#tombstones.sweep();
       this.#scheduleSweep();
-      this.#host.endTurn();
+      this.#deps.endTurn();
     });
   }
 }

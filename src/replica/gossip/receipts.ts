@@ -3,7 +3,7 @@ import type { Timers } from '../../runtime/ports.ts';
 /** The number of nodes, including this one, that must have an item on disk, and how long to wait for them. */
 export type CopyRequest = { readonly copies: number; readonly timeoutMs: number };
 
-type ReceiptsHost = {
+type ReceiptsDependencies = {
   readonly timers: Timers;
   /** The interval at which an item is pushed again, because a push or its receipt may be lost. */
   readonly retryMs: number;
@@ -23,19 +23,19 @@ type Waiter = {
  * which a peer sends after its next sync. The peer then has the write, or one that has replaced it.
  */
 export class Receipts {
-  readonly #host: ReceiptsHost;
+  readonly #deps: ReceiptsDependencies;
   readonly #waitersById = new Map<string, Set<Waiter>>();
   readonly #waitersByReceipt = new Map<number, Set<Waiter>>();
   #lastNumber = 0;
   #mayRetry = true;
 
-  constructor(host: ReceiptsHost) {
-    this.#host = host;
+  constructor(deps: ReceiptsDependencies) {
+    this.#deps = deps;
   }
 
   /** @param done called once with the number of known copies, when there are enough or the time is over */
   wait(id: string, { copies, timeoutMs }: CopyRequest, done: (copies: number) => void): void {
-    const { timers, retryMs, push, endTurn } = this.#host;
+    const { timers, retryMs, push, endTurn } = this.#deps;
     this.#lastNumber += 1;
     const timer = `copies ${this.#lastNumber}`;
     const peers = new Set<string>();

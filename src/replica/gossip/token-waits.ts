@@ -8,7 +8,7 @@ import {
 } from '../../../machines/session/token-wait.machine.ts';
 import { type ActorStep, ChartActor, emit, listen } from '../../runtime/chart-actor.ts';
 import { createStepper } from '../../runtime/step.ts';
-import type { Gossip, GossipHost } from './gossip.ts';
+import type { Gossip, GossipDependencies } from './gossip.ts';
 
 const stepper = createStepper(tokenWaitMachine);
 const initialSnapshot = stepper.start({ mayWait: true }).snapshot;
@@ -16,13 +16,13 @@ const initialSnapshot = stepper.start({ mayWait: true }).snapshot;
 /** The number of missing events that a node remembers. Forgetting one only delays the verdict `lost`. */
 const MAX_MISSED_EVENTS = 1000;
 
-type Host = Pick<GossipHost, 'timers' | 'nowMs' | 'endTurn'>;
+type TokenWaitsDependencies = Pick<GossipDependencies, 'timers' | 'nowMs' | 'endTurn'>;
 type Wait = { readonly events: VersionVector; send(event: TokenWaitEvent): void };
 
 /** The requests that wait until the node clock covers their session tokens. Each runs its own statechart. */
 export class TokenWaits {
   readonly #gossip: Gossip;
-  readonly #host: Host;
+  readonly #deps: TokenWaitsDependencies;
   readonly #steps: Subject<ActorStep>;
   readonly #waits = new Set<Wait>();
   /** When a request first needed each missing event. Syncing with all members may take longer than one request waits. */
@@ -30,9 +30,9 @@ export class TokenWaits {
   #checkedClock: VersionVector = [];
   #waitCount = 0;
 
-  constructor(gossip: Gossip, host: Host, steps: Subject<ActorStep>) {
+  constructor(gossip: Gossip, deps: TokenWaitsDependencies, steps: Subject<ActorStep>) {
     this.#gossip = gossip;
-    this.#host = host;
+    this.#deps = deps;
     this.#steps = steps;
   }
 
@@ -44,7 +44,7 @@ export class TokenWaits {
     const missing = this.#findMissing(events);
     if (missing.length === 0) return done('covered');
     this.#waitCount += 1;
-    const { timers, endTurn } = this.#host;
+    const { timers, endTurn } = this.#deps;
     const actor = new ChartActor(`token-wait ${this.#waitCount}`, stepper, this.#steps);
     const wait: Wait = { events: missing, send: (event) => emit(actor.inbox, event) };
     const onTimeout = () => {
@@ -90,7 +90,7 @@ export class TokenWaits {
   #areLost(missing: VersionVector): boolean {
     if (this.#missedAtMs.size > MAX_MISSED_EVENTS) this.#missedAtMs.clear();
     const names = missing.map(String);
-    for (const name of names) if (!this.#missedAtMs.has(name)) this.#missedAtMs.set(name, this.#host.nowMs());
+    for (const name of names) if (!this.#missedAtMs.has(name)) this.#missedAtMs.set(name, this.#deps.nowMs());
     const { syncedAtMs } = this.#gossip;
     return names.every((name) => this.#missedAtMs.get(name)! < syncedAtMs);
   }

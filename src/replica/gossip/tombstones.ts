@@ -80,7 +80,7 @@ const stepper = createStepper(tombstoneMachine);
 const MAX_TOMBSTONES_PER_SWEEP = 4096;
 
 /** The settings and callbacks that `Tombstones` needs from `Gossip`. */
-type TombstonesHost = {
+type TombstonesDependencies = {
   readonly items: Items;
   /** The minimum time that a tombstone is kept before it may be garbage-collected. */
   readonly graceMs: number;
@@ -108,7 +108,7 @@ const SNAPSHOTS_BY_STATE = {
  * Garbage-collects a node's tombstones. Each tombstone runs its own statechart; tombstone.machine.ts has the protocol.
  */
 export class Tombstones {
-  readonly #host: TombstonesHost;
+  readonly #deps: TombstonesDependencies;
   #initialSnapshot = stepper.start({ peers: [] }).snapshot;
   #queuesByPeer: ReadonlyMap<string, AnnouncementQueue> = new Map();
   /** Maps the id of each tombstone in its grace period to the time at which that period began. Ordered oldest first. */
@@ -117,8 +117,8 @@ export class Tombstones {
   /** The tombstones that `restartAll` has left for later. Each is restarted before it handles any other event. */
   readonly #idsToRestart = new Set<string>();
 
-  constructor(host: TombstonesHost) {
-    this.#host = host;
+  constructor(deps: TombstonesDependencies) {
+    this.#deps = deps;
   }
 
   /** Sets the other members, all of which must agree to a removal. Earlier agreements are discarded. */
@@ -148,13 +148,13 @@ export class Tombstones {
     this.#idsToRestart.delete(id);
     for (const queue of this.#queuesByPeer.values()) queue.delete(id);
     this.#graceStartMsById.delete(id);
-    if (isTombstone) this.#graceStartMsById.set(id, this.#host.nowMs());
+    if (isTombstone) this.#graceStartMsById.set(id, this.#deps.nowMs());
   }
 
   /** Starts the removal of tombstones whose grace period has passed. */
   sweep(): void {
-    const { graceMs, items, mayDrop } = this.#host;
-    const nowMs = this.#host.nowMs();
+    const { graceMs, items, mayDrop } = this.#deps;
+    const nowMs = this.#deps.nowMs();
     this.#restartNextBatch();
     let checkedTombstoneCount = 0;
     for (const [id, sinceMs] of this.#graceStartMsById) {
@@ -173,7 +173,7 @@ export class Tombstones {
    * @returns the ids of the announcements rejected because this node does not have the same tombstone
    */
   handleStatements(from: string, statements: readonly Statement[]): string[] {
-    const { items } = this.#host;
+    const { items } = this.#deps;
     const refused: string[] = [];
     for (const [id, hash, stage] of statements) {
       const ownHash = items.hash(id);
@@ -194,7 +194,7 @@ export class Tombstones {
    */
   restartCollection(id: string): void {
     this.#step(id, { type: 'reset' });
-    this.#graceStartMsById.set(id, this.#host.nowMs());
+    this.#graceStartMsById.set(id, this.#deps.nowMs());
   }
 
   /** Restarts garbage collection of all tombstones. Called when any node restarts, as it may have lost its progress. */
@@ -234,7 +234,7 @@ export class Tombstones {
     const { context, value } = snapshot;
     if (snapshot.status === 'done') this.#savedStates.delete(id);
     else this.#savedStates.set(id, { value: value as TombstoneState, context });
-    this.#host.onStep({
+    this.#deps.onStep({
       actor: `tombstone ${id}`,
       chart: tombstoneMachine.id,
       event,
@@ -253,7 +253,7 @@ export class Tombstones {
   }
 
   #executeEffect(id: string, effect: TombstoneEffect): void {
-    const { items } = this.#host;
+    const { items } = this.#deps;
     switch (effect.type) {
       case 'state':
         return this.#announce(id, effect.stage);
@@ -265,13 +265,13 @@ export class Tombstones {
       case 'drop': {
         const text = items.text(id);
         items.delete(id);
-        if (text !== null) this.#host.onDrop(readItem(id, text));
+        if (text !== null) this.#deps.onDrop(readItem(id, text));
       }
     }
   }
 
   #announce(id: string, stage: Stage): void {
-    const hash = this.#host.items.hash(id);
+    const hash = this.#deps.items.hash(id);
     if (hash === null) return;
     for (const queue of this.#queuesByPeer.values()) queue.put(id, hash, stage);
   }

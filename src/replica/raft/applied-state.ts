@@ -19,7 +19,7 @@ const EAGER_VERIFICATION = { chunks: 32, chunkBytes: 128 * 1024 } as const;
 const PINNED_RECORD_BYTES = 100;
 
 /** The callbacks that `AppliedState` needs from its replica. */
-type AppliedStateHost = {
+type AppliedStateDependencies = {
   /** The memory that an open snapshot may pin before its transfer restarts with the latest one. Default: unlimited. */
   readonly maxPinnedBytes?: number;
   /** Called when the checkpoint at `index` has become durable, with the number of its items and keys. */
@@ -71,7 +71,7 @@ export class AppliedState {
   /** The entry that is being applied; null between entries. */
   currentEntry: Entry | null = null;
   readonly #disk: Disk;
-  readonly #host: AppliedStateHost;
+  readonly #deps: AppliedStateDependencies;
   /**
    * Maps each follower that is receiving a snapshot to its reader. The reader stays open for the whole transfer, so all
    * chunks come from the same checkpoint even if the leader writes a newer one in the meantime.
@@ -94,11 +94,11 @@ export class AppliedState {
   #restoredIndex = 0;
   #unreportedEntries: AppliedEntries = { entries: [], results: [], notificationCost: 0 };
 
-  constructor(state: ReplicatedState, disk: Disk, host: AppliedStateHost) {
+  constructor(state: ReplicatedState, disk: Disk, deps: AppliedStateDependencies) {
     this.state = state;
     this.#disk = disk;
-    this.#host = host;
-    state.items.onCorruption = host.onFailure;
+    this.#deps = deps;
+    state.items.onCorruption = deps.onFailure;
   }
 
   /** The number of followers to which a snapshot is being sent. */
@@ -161,7 +161,7 @@ export class AppliedState {
     const changes = this.state.takeChanges();
     this.#limitPinnedMemory(changes);
     this.#disk.checkpoint(checkpoint, changes, (failure) => {
-      if (failure !== null) return this.#host.onFailure(failure);
+      if (failure !== null) return this.#deps.onFailure(failure);
       const reader = this.#disk.openSnapshot();
       // A newer snapshot from the leader may have replaced this checkpoint on disk. If so, `restore` will load the
       // snapshot.
@@ -169,8 +169,8 @@ export class AppliedState {
       else reader?.close();
       this.state.stateMachine.onCheckpoint?.();
       this.isCheckpointing = false;
-      this.#host.onCheckpoint(checkpoint.index, this.#weigh(reader));
-      if (isAsyncCallback) this.#host.endTurn();
+      this.#deps.onCheckpoint(checkpoint.index, this.#weigh(reader));
+      if (isAsyncCallback) this.#deps.endTurn();
     });
     isAsyncCallback = true;
   }
@@ -183,7 +183,7 @@ export class AppliedState {
   #limitPinnedMemory(changes: readonly StateChange[]): void {
     for (const [follower, openReader] of this.#readersByFollower) {
       // The limit is checked one checkpoint late, so that a single large checkpoint does not end a transfer.
-      if (openReader.pinnedBytes > (this.#host.maxPinnedBytes ?? Number.POSITIVE_INFINITY))
+      if (openReader.pinnedBytes > (this.#deps.maxPinnedBytes ?? Number.POSITIVE_INFINITY))
         this.endTransfer(follower);
       for (const { name, isNew } of changes)
         if (!isNew) openReader.pinnedBytes += PINNED_RECORD_BYTES + name.length;
@@ -323,7 +323,7 @@ export class AppliedState {
       return read();
     } catch (error) {
       if (!isStorageError(error)) throw error;
-      this.#host.onFailure({ kind: 'corrupt', text: error.message });
+      this.#deps.onFailure({ kind: 'corrupt', text: error.message });
       return null;
     }
   }

@@ -24,7 +24,7 @@ const MAX_UNSAVED_HEAP_SHARE = 1 / 64;
 /** The share of the heap that a snapshot may pin while a follower receives it. */
 const MAX_PINNED_HEAP_SHARE = 1 / 16;
 
-type ApplierHost = {
+type ApplierDependencies = {
   readonly id: string;
   readonly ports: Ports;
   readonly streams: NodeStreams;
@@ -46,7 +46,7 @@ export class Applier {
   readonly outlet = new Subject<ApplierEffect>();
   readonly appliedState: AppliedState;
   readonly queue: ApplyQueue;
-  readonly #host: ApplierHost;
+  readonly #deps: ApplierDependencies;
   readonly #hasSpaceForCheckpoint: () => boolean;
   readonly #measureFreeBytes: () => number;
   readonly #heapBytes: number;
@@ -57,24 +57,24 @@ export class Applier {
   /** Whether the next checkpoint is meant to free space. It then keeps no log for followers that are down. */
   #isFreeingSpace = false;
 
-  constructor(host: ApplierHost, options: ReplicaOptions) {
-    const { ports, state } = host;
-    this.#host = host;
+  constructor(deps: ApplierDependencies, options: ReplicaOptions) {
+    const { ports, state } = deps;
+    this.#deps = deps;
     this.#heapBytes = options.heapBytes ?? Number.POSITIVE_INFINITY;
     this.#hasSpaceForCheckpoint = options.hasSpaceForCheckpoint ?? (() => true);
     this.#measureFreeBytes = options.measureFreeBytes ?? (() => Number.MAX_SAFE_INTEGER);
     this.appliedState = new AppliedState(state, ports.disk, {
       maxPinnedBytes: MAX_PINNED_HEAP_SHARE * this.#heapBytes,
       onCheckpoint: (index, items) => this.#reportCheckpoint(index, items),
-      endTurn: () => host.endTurn(),
-      onFailure: (failure) => host.onFailure(failure),
+      endTurn: () => deps.endTurn(),
+      onFailure: (failure) => deps.onFailure(failure),
     });
     this.queue = new ApplyQueue(
       {
         timers: ports.timers,
         nowMs: () => ports.nowMs(),
         onProgress: (cost) => this.#reportApplied(cost),
-        endTurn: () => host.endTurn(),
+        endTurn: () => deps.endTurn(),
       },
       options.sliceCost,
     );
@@ -82,7 +82,7 @@ export class Applier {
 
   /** True until a checkpoint contains the latest costly work. */
   get hasUnsavedWork(): boolean {
-    return (this.#host.raftContext().snapshots.checkpoint?.index ?? 0) < this.#costlyWorkIndex;
+    return (this.#deps.raftContext().snapshots.checkpoint?.index ?? 0) < this.#costlyWorkIndex;
   }
 
   /** Requests a checkpoint to free space. */
@@ -107,9 +107,9 @@ export class Applier {
       case 'state.restore':
         return this.queue.add(this.#restore(event.checkpoint));
       case 'reads.confirmed': {
-        const context = this.#host.raftContext();
+        const context = this.#deps.raftContext();
         return this.queue.addCallback(() =>
-          this.reportResults(this.#host.state.read(event.index, event.reads, context)),
+          this.reportResults(this.#deps.state.read(event.index, event.reads, context)),
         );
       }
     }
@@ -120,15 +120,15 @@ export class Applier {
    * writes if the state machine would reject them as coming from the wrong incarnation.
    */
   reportIncarnation(): void {
-    const { state } = this.#host;
-    const incarnation = state.incarnationOf(this.#host.id);
+    const { state } = this.#deps;
+    const incarnation = state.incarnationOf(this.#deps.id);
     emit(this.outlet, { type: 'incarnation.applied', incarnation, index: state.appliedIndex });
   }
 
   *#restore(checkpoint: Checkpoint): Sliced {
     yield* this.appliedState.restore(checkpoint);
     this.reportIncarnation();
-    emit(this.#host.streams.applied, { index: this.#host.state.appliedIndex, entries: [] });
+    emit(this.#deps.streams.applied, { index: this.#deps.state.appliedIndex, entries: [] });
   }
 
   /**
@@ -138,12 +138,12 @@ export class Applier {
     const { entries, results, notificationCost } = this.appliedState.takeApplied();
     this.#extraCost += cost - notificationCost - entries.length;
     if (entries.length === 0) return;
-    const index = this.#host.state.appliedIndex;
+    const index = this.#deps.state.appliedIndex;
     this.reportResults(results);
     this.reportIncarnation();
-    emit(this.#host.streams.applied, { index, entries });
-    const { checkpointEntries, checkpointBytes } = this.#host.raftContext().settings;
-    if ((this.#host.state.stateMachine.footprint?.changedBytes ?? 0) >= checkpointBytes)
+    emit(this.#deps.streams.applied, { index, entries });
+    const { checkpointEntries, checkpointBytes } = this.#deps.raftContext().settings;
+    if ((this.#deps.state.stateMachine.footprint?.changedBytes ?? 0) >= checkpointBytes)
       emit(this.outlet, { type: 'checkpoint.requested' });
     if (this.#extraCost < COST_PER_ENTRY * checkpointEntries) return;
     this.#extraCost = 0;
@@ -157,9 +157,9 @@ export class Applier {
     this.#extraCost = 0;
     if (this.#hasSpaceForCheckpoint()) return this.appliedState.checkpoint(checkpoint);
     // Without the delay, a leader would start the next checkpoint in the same turn.
-    this.#host.ports.timers.set('checkpoint', CHECKPOINT_RETRY_MS, () => {
+    this.#deps.ports.timers.set('checkpoint', CHECKPOINT_RETRY_MS, () => {
       emit(this.outlet, { type: 'checkpoint.skipped', index: checkpoint.index });
-      this.#host.endTurn();
+      this.#deps.endTurn();
     });
   }
 
@@ -168,13 +168,13 @@ export class Applier {
    * commit index, which may be many large deletions ahead on a node that was down.
    */
   readonly #mayApply = ({ op }: Entry): boolean => {
-    const { stateMachine, appliedIndex: index, appliedTerm: term, membership } = this.#host.state;
+    const { stateMachine, appliedIndex: index, appliedTerm: term, membership } = this.#deps.state;
     const unsavedBytes = this.appliedState.appliedBytes + (stateMachine.footprint?.changedBytes ?? 0);
     const writesFitHeap = unsavedBytes <= MAX_UNSAVED_HEAP_SHARE * this.#heapBytes;
     if (op === null) return true;
     if (writesFitHeap && (op.type === 'members' || stateMachine.fitsHeap?.(op) !== false)) return true;
     if (this.appliedState.isCheckpointing) return false;
-    const hasLaterSnapshot = (this.#host.raftContext().snapshots.checkpoint?.index ?? 0) >= index;
+    const hasLaterSnapshot = (this.#deps.raftContext().snapshots.checkpoint?.index ?? 0) >= index;
     if (hasLaterSnapshot || !this.#hasSpaceForCheckpoint()) return true;
     this.appliedState.checkpoint({ index, term, membership });
     return false;
@@ -182,14 +182,14 @@ export class Applier {
 
   #reportCheckpoint(index: number, items: number): void {
     // A checkpoint of `#mayApply` has replaced the one that Raft would send as a snapshot, so Raft needs a new one.
-    if (index !== this.#host.raftContext().snapshots.checkpointing?.index)
+    if (index !== this.#deps.raftContext().snapshots.checkpointing?.index)
       return emit(this.outlet, { type: 'checkpoint.requested' });
     const event = {
       type: 'checkpoint.durable',
       index,
       items,
       ...(this.#isFreeingSpace && { isFreeingSpace: true }),
-      ...(this.#host.ports.disk.readEntry && { freeBytes: this.#measureFreeBytes() }),
+      ...(this.#deps.ports.disk.readEntry && { freeBytes: this.#measureFreeBytes() }),
     } as const;
     this.#isFreeingSpace = false;
     emit(this.outlet, event);

@@ -9,7 +9,7 @@ const MAX_MS_PER_ENTRY = 1;
 export const BLOCKED = Number.POSITIVE_INFINITY;
 const BLOCKED_RETRY_MS = 20;
 
-type ApplyQueueHost = {
+type ApplyQueueDependencies = {
   readonly timers: Timers;
   nowMs(): number;
   /** Called after each task, and before each pause. */
@@ -23,15 +23,15 @@ type ApplyQueueHost = {
  * goes on in between.
  */
 export class ApplyQueue {
-  readonly #host: ApplyQueueHost;
+  readonly #deps: ApplyQueueDependencies;
   readonly #sliceCost: number;
   readonly #tasks: Sliced[] = [];
   #state: 'idle' | 'running' | 'paused' | 'blocked' | 'stopped' = 'idle';
   /** The cost that is left in the current slice. During a pause, it is the size of the next slice. */
   #remainingBudget: number;
 
-  constructor(host: ApplyQueueHost, sliceCost = SLICE_BUDGET) {
-    this.#host = host;
+  constructor(deps: ApplyQueueDependencies, sliceCost = SLICE_BUDGET) {
+    this.#deps = deps;
     this.#sliceCost = sliceCost;
     this.#remainingBudget = sliceCost;
   }
@@ -66,7 +66,7 @@ export class ApplyQueue {
   /** Abandons all tasks permanently. The writes of an unfinished entry stay invisible. */
   stop(): void {
     this.#state = 'stopped';
-    this.#host.timers.clear('apply');
+    this.#deps.timers.clear('apply');
   }
 
   #runSlice(isPastDeadline?: () => boolean): void {
@@ -83,18 +83,18 @@ export class ApplyQueue {
     const { done, cost } = advance(task, this.#remainingBudget, isPastDeadline);
     if (done) this.#tasks.shift();
     this.#remainingBudget = done ? this.#remainingBudget - cost : 0;
-    this.#host.onProgress(cost === BLOCKED ? 0 : cost);
+    this.#deps.onProgress(cost === BLOCKED ? 0 : cost);
     if (cost === BLOCKED && this.#state === 'running') this.#pause('blocked');
   }
 
   #pause(state: 'paused' | 'blocked'): void {
     this.#state = state;
     this.#remainingBudget = this.#sliceCost;
-    this.#host.timers.set('apply', state === 'blocked' ? BLOCKED_RETRY_MS : 0, () => {
+    this.#deps.timers.set('apply', state === 'blocked' ? BLOCKED_RETRY_MS : 0, () => {
       const endMs =
-        this.#host.nowMs() + SLICE_MS + MAX_MS_PER_ENTRY * (this.#remainingBudget - this.#sliceCost);
-      this.#runSlice(() => this.#host.nowMs() >= endMs);
-      this.#host.endTurn();
+        this.#deps.nowMs() + SLICE_MS + MAX_MS_PER_ENTRY * (this.#remainingBudget - this.#sliceCost);
+      this.#runSlice(() => this.#deps.nowMs() >= endMs);
+      this.#deps.endTurn();
     });
   }
 }

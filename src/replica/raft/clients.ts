@@ -12,7 +12,7 @@ import type { ReplicatedState } from './replicated-state.ts';
 import type { RequestsEvent, Respond } from './requests.ts';
 import type { Sessions } from './sessions.ts';
 
-type ClientsHost = {
+type ClientsDependencies = {
   readonly state: ReplicatedState;
   readonly sessions: Sessions;
   raftContext(): RaftContext;
@@ -30,7 +30,7 @@ export class Clients {
   readonly outlet = new Subject<
     EventOf<RequestsEvent | ReadersEvent, 'submit' | 'read.requested'> | Respond
   >();
-  readonly #host: ClientsHost;
+  readonly #deps: ClientsDependencies;
   /**
    * Output buffered until the current batch of input ends: `#readResponses` holds responses produced locally, and
    * `#redirectedReads` holds read-your-writes reads to forward to the leader.
@@ -38,23 +38,23 @@ export class Clients {
   #readResponses: ClientResponse[] = [];
   #redirectedReads: Submission[] = [];
 
-  constructor(host: ClientsHost) {
-    this.#host = host;
+  constructor(deps: ClientsDependencies) {
+    this.#deps = deps;
   }
 
   /** Accepts client requests. Read-your-writes reads and local member queries start here; the rest go to the leader. */
   submit(requests: readonly ClientRequest[]): void {
-    const nowMs = this.#host.nowMs();
+    const nowMs = this.#deps.nowMs();
     const submissions: Submission[] = [];
     for (const request of requests) {
       const { client, msgId, op, bytes } = request;
       if (op.type === 'ryw_read') {
         this.#beginRead(request as ReadRequest);
       } else if (isAdminOperation(op) && op.type === 'members' && op.local) {
-        const outcome = membersReply(this.#host.raftContext(), op, this.#host.state.appliedIndex);
+        const outcome = membersReply(this.#deps.raftContext(), op, this.#deps.state.appliedIndex);
         this.#readResponses.push({ client, msgId, outcome, index: null });
       } else {
-        const kind = isAdminOperation(op) ? 'query' : this.#host.state.stateMachine.kindOf(op);
+        const kind = isAdminOperation(op) ? 'query' : this.#deps.state.stateMachine.kindOf(op);
         invariant(kind !== undefined, 'a node accepts only operations of its workload', () => op.type);
         submissions.push({
           client,
@@ -74,13 +74,13 @@ export class Clients {
 
   #beginRead(request: ReadRequest): void {
     const { client, op } = request;
-    const token = op.lastWriteIndex ?? this.#host.sessions.tokenOf(client);
+    const token = op.lastWriteIndex ?? this.#deps.sessions.tokenOf(client);
     // The session's token tells how much the client has seen. A restart loses all sessions, so afterwards a missing
     // session does not prove that the client has seen nothing.
     const isTokenComplete =
       op.lastWriteIndex !== null ||
-      !this.#host.hasEarlierIncarnation() ||
-      this.#host.sessions.hasSession(client);
+      !this.#deps.hasEarlierIncarnation() ||
+      this.#deps.sessions.hasSession(client);
     emit(this.outlet, { type: 'read.requested', request, token, isTokenComplete });
   }
 

@@ -25,7 +25,7 @@ import type { ReplicatedState } from './replicated-state.ts';
 import type { RequestsEffect, RequestsEvent } from './requests.ts';
 import { unlessCorrupt } from './state-items.ts';
 
-type PeersHost = {
+type PeersDependencies = {
   readonly id: string;
   readonly ports: Ports;
   readonly streams: NodeStreams;
@@ -54,12 +54,12 @@ export class Peers {
   readonly outlet = new Subject<PeersEffect>();
   /** See `RaftReplica.calls`. */
   readonly calls = new Subject<{ readonly term: number; readonly requests: readonly LeaderCall[] }>();
-  readonly #host: PeersHost;
+  readonly #deps: PeersDependencies;
   /** When this node last asked a leader for commit indexes. */
   #commitRequest = { term: 0, sentMs: 0 };
 
-  constructor(host: PeersHost) {
-    this.#host = host;
+  constructor(deps: PeersDependencies) {
+    this.#deps = deps;
   }
 
   #handleEvent(event: PeersEvent): void {
@@ -73,10 +73,10 @@ export class Peers {
       case 'snapshot.send':
         return this.#sendSnapshotChunk(event);
       case 'snapshot.end':
-        return this.#host.appliedState.endTransfer(event.to);
+        return this.#deps.appliedState.endTransfer(event.to);
       case 'leader.changed':
-        if (event.leader !== this.#host.id) return this.#host.appliedState.endAllTransfers();
-        return this.#host.readGate.followLeader({ term: event.term, commitIndex: 0 });
+        if (event.leader !== this.#deps.id) return this.#deps.appliedState.endAllTransfers();
+        return this.#deps.readGate.followLeader({ term: event.term, commitIndex: 0 });
     }
   }
 
@@ -85,21 +85,21 @@ export class Peers {
     if (message.type === 'forward.refusal') return emit(this.outlet, message);
     if (message.type === 'admin.request') return emit(this.outlet, toAdminEvent(message));
     if (message.type === 'forward.response') return emit(this.outlet, message);
-    const reason = findProtocolViolation(this.#host.raftContext(), message);
-    if (reason !== null) return emit(this.#host.streams.notices, impossibleMessageNotice(message, reason));
+    const reason = findProtocolViolation(this.#deps.raftContext(), message);
+    if (reason !== null) return emit(this.#deps.streams.notices, impossibleMessageNotice(message, reason));
     emit(this.outlet, { type: 'message.received', message });
     if (message.type !== 'append.request') return;
-    const wasGateClosed = this.#host.readGate.obstacle !== null;
-    this.#host.readGate.followLeader(message);
+    const wasGateClosed = this.#deps.readGate.obstacle !== null;
+    this.#deps.readGate.followLeader(message);
     if (wasGateClosed) emit(this.outlet, { type: 'state.advanced' });
   }
 
   /** Proposes the requests that a node has forwarded to this one as its leader. The node may be this one. */
   #handleForwarded(message: ForwardRequest): void {
-    const { state } = this.#host;
+    const { state } = this.#deps;
     const { from, term, entries, reads, awaitsCommit, actors: calls } = message;
     const refusal = checkIncarnation(message, state.incarnationOf(from), state.appliedIndex);
-    if (refusal !== null && from !== this.#host.id) this.#send(from, refusal);
+    if (refusal !== null && from !== this.#deps.id) this.#send(from, refusal);
     if (calls !== undefined) {
       emit(this.calls, { term, requests: calls });
       if (entries.length + reads.length === 0) return;
@@ -117,40 +117,40 @@ export class Peers {
   #stamp(entry: Entry): Entry {
     const { op } = entry;
     if (op === null || op.type === 'members') return entry;
-    const stamped = this.#host.state.stateMachine.stamp?.(op, this.#host.raftContext().term) ?? op;
+    const stamped = this.#deps.state.stateMachine.stamp?.(op, this.#deps.raftContext().term) ?? op;
     return stamped === op ? entry : { ...entry, op: stamped };
   }
 
   #sendMessage({ to, message }: Extract<RaftEffect, { type: 'send' }>): void {
     if (message.type !== 'append.request' || !message.entries.some(isEvicted)) return this.#send(to, message);
-    const entries = this.#host.appliedState.loadEntries(message.prevIndex + 1, message.entries);
+    const entries = this.#deps.appliedState.loadEntries(message.prevIndex + 1, message.entries);
     if (entries !== null) this.#send(to, { ...message, entries });
   }
 
   #sendSnapshotChunk(effect: Extract<RaftEffect, { type: 'snapshot.send' }>): void {
     const { to, term, round, checkpoint, after } = effect;
-    const { maxMessageBytes } = this.#host.raftContext().settings;
-    const chunk = this.#host.appliedState.readNextChunk(to, checkpoint, after, maxMessageBytes);
+    const { maxMessageBytes } = this.#deps.raftContext().settings;
+    const chunk = this.#deps.appliedState.readNextChunk(to, checkpoint, after, maxMessageBytes);
     if (chunk === null) return emit(this.outlet, { type: 'snapshot.unavailable', to });
     this.#send(to, { type: 'snapshot.request', term, round, checkpoint, ...chunk });
   }
 
   /** Sends requests to the leader, or results back to a follower. A message to this node itself is handled directly. */
   #forward({ to, message }: EventOf<RequestsEffect, 'forward'>): void {
-    if (to === this.#host.id) return this.receive({ ...message, from: to });
+    if (to === this.#deps.id) return this.receive({ ...message, from: to });
     // A sole voter leads before its term is durable, and may finish queued work then. The response counts as lost.
-    if (message.type === 'forward.response' && !this.#host.isTermDurable()) return;
+    if (message.type === 'forward.response' && !this.#deps.isTermDurable()) return;
     if (message.type !== 'forward.request') return this.#send(to, message);
-    const reads = markForwarded(this.#host.raftContext(), message.term, message.reads);
+    const reads = markForwarded(this.#deps.raftContext(), message.term, message.reads);
     this.#send(to, reads === message.reads ? message : { ...message, reads });
   }
 
   /** See `RaftReplica.requestCommitIndex`. */
   #requestCommitIndex(): void {
-    if (this.#host.isStopped()) return;
-    const { leader, term, settings } = this.#host.raftContext();
-    if (leader === null || leader === this.#host.id) return;
-    const nowMs = this.#host.ports.nowMs();
+    if (this.#deps.isStopped()) return;
+    const { leader, term, settings } = this.#deps.raftContext();
+    if (leader === null || leader === this.#deps.id) return;
+    const nowMs = this.#deps.ports.nowMs();
     const latest = this.#commitRequest;
     if (latest.term === term && nowMs < latest.sentMs + settings.electionTimeoutMs / 2) return;
     this.#commitRequest = { term, sentMs: nowMs };
@@ -158,6 +158,6 @@ export class Peers {
   }
 
   #send(to: string, body: Parameters<Ports['wire']['send']>[2]): void {
-    this.#host.ports.wire.send(this.#host.id, to, body);
+    this.#deps.ports.wire.send(this.#deps.id, to, body);
   }
 }

@@ -11,7 +11,7 @@ import type {
 import { raftMachine } from '../../../machines/raft/raft.machine.ts';
 import { triage } from '../../../machines/raft/terms.ts';
 import { type ActorStep, ChartActor, createInbox, emit, listen } from '../../runtime/chart-actor.ts';
-import { PersistFirst, type PersistFirstHost } from '../../runtime/persist-first.ts';
+import { PersistFirst, type PersistFirstDependencies } from '../../runtime/persist-first.ts';
 import type { Disk, DiskFailure, Ports, Timers } from '../../runtime/ports.ts';
 import { createStepper } from '../../runtime/step.ts';
 
@@ -25,7 +25,7 @@ export type RaftCoreEvent = RaftEvent | { readonly type: 'message.received'; rea
 type RaftTask = Exclude<ReleasedEffect, { type: 'log.durable' | 'timer.set' | 'timer.clear' }>;
 
 /** The callbacks that `RaftCore` needs from its replica. */
-type RaftCoreHost = {
+type RaftCoreDependencies = {
   /** Called after each disk sync and each timeout, so that the replica can send the output. */
   endTurn(): void;
   /** Called once if the disk fails permanently. */
@@ -46,25 +46,25 @@ export class RaftCore {
   readonly #nodeId: string;
   readonly #effectRouter: EffectRouter;
   readonly #timers: Timers;
-  readonly #host: RaftCoreHost;
+  readonly #deps: RaftCoreDependencies;
   /** True if the statechart has received an event since the last call to `endTurn`. */
   #isTurnOpen = false;
 
   constructor(
     id: string,
     { disk, timers }: Ports,
-    host: RaftCoreHost,
+    deps: RaftCoreDependencies,
     steps?: Subject<ActorStep>,
     stepper = raftStepper,
   ) {
     this.#nodeId = id;
     this.#timers = timers;
-    this.#host = host;
+    this.#deps = deps;
     this.actor = new ChartActor('raft', stepper, steps);
     this.#effectRouter = new EffectRouter(disk, {
       release: (effect) => this.#release(effect),
-      onSync: () => host.endTurn(),
-      onFailure: (failure) => host.onFailure(failure),
+      onSync: () => deps.endTurn(),
+      onFailure: (failure) => deps.onFailure(failure),
     });
     listen(this.actor.outlet, (effect) => this.#effectRouter.route(effect));
   }
@@ -135,7 +135,7 @@ export class RaftCore {
     if (ms === 0) return this.#send(event);
     this.#timers.set(timer, ms, () => {
       this.#send(event);
-      this.#host.endTurn();
+      this.#deps.endTurn();
     });
   }
 }
@@ -160,12 +160,12 @@ type Acknowledgement = {
 };
 
 /**
- * Routes the effects of the Raft statechart: writes go to the disk, and all other effects go to the host. Each effect
+ * Routes the effects of the Raft statechart: writes go to the disk, and all others go to the replica. Each effect
  * is held back only until the writes it depends on are durable. `#requiredSyncOf` defines those dependencies.
  */
 export class EffectRouter {
   readonly #effectQueue: PersistFirst<ReleasedEffect>;
-  readonly #host: PersistFirstHost<ReleasedEffect>;
+  readonly #deps: PersistFirstDependencies<ReleasedEffect>;
   /**
    * `#voteSync`, `#logSync` and `#snapshotSync` hold the sequence number of the disk sync that makes the latest vote,
    * log entry or snapshot durable. Each is 0 before the first such write.
@@ -180,12 +180,12 @@ export class EffectRouter {
   /** A successful `append.response` that the leader needs before the disk sync completes; see `#sendUrgentResponse`. */
   #urgentAcknowledgement: Acknowledgement | null = null;
 
-  constructor(disk: Disk, host: PersistFirstHost<ReleasedEffect>) {
-    this.#host = host;
+  constructor(disk: Disk, deps: PersistFirstDependencies<ReleasedEffect>) {
+    this.#deps = deps;
     this.#effectQueue = new PersistFirst(disk, {
       release: (effect) => this.#release(effect),
-      onSync: () => host.onSync(),
-      onFailure: (failure, waiting) => host.onFailure(failure, waiting),
+      onSync: () => deps.onSync(),
+      onFailure: (failure, waiting) => deps.onFailure(failure, waiting),
     });
   }
 
@@ -198,7 +198,7 @@ export class EffectRouter {
     return this.#effectQueue.isDurable(this.#voteSync);
   }
 
-  /** True once the disk has failed. No further effects are passed to the host after that. */
+  /** True once the disk has failed. No further effects are passed to the replica after that. */
   get hasFailed(): boolean {
     return this.#effectQueue.hasFailed;
   }
@@ -229,7 +229,7 @@ export class EffectRouter {
       case 'timer.set':
       case 'timer.clear':
         // Timers send nothing to other nodes, so they do not wait for the disk.
-        if (!this.#effectQueue.hasFailed) this.#host.release(effect);
+        if (!this.#effectQueue.hasFailed) this.#deps.release(effect);
         return;
       default:
         if (isAcknowledgement(effect)) this.#markIfUrgent(effect);
@@ -305,7 +305,7 @@ export class EffectRouter {
       this.#lastAcknowledgement = effect;
       if (this.#urgentAcknowledgement === effect) this.#urgentAcknowledgement = null;
     }
-    this.#host.release(effect);
+    this.#deps.release(effect);
   }
 
   /**

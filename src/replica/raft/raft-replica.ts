@@ -84,7 +84,7 @@ export class RaftReplica<Machine extends StateMachine = StateMachine> {
     this.stateMachine = stateMachine;
     this.state = new ReplicatedState(stateMachine, membershipOf(this.#raftInput.voters));
     this.readGate = new ReadGate(this.state, () => this.raft.snapshot.context);
-    const host = {
+    const deps = {
       id,
       ports,
       streams,
@@ -95,19 +95,19 @@ export class RaftReplica<Machine extends StateMachine = StateMachine> {
       nowMs: () => this.#nowMs(),
       endTurn: () => this.endTurn(),
     };
-    this.#clients = new Clients({ ...host, hasEarlierIncarnation: () => this.#hasEarlierIncarnation });
+    this.#clients = new Clients({ ...deps, hasEarlierIncarnation: () => this.#hasEarlierIncarnation });
     this.requests = this.#createRequests(options);
     this.readers = this.#createReaders(options);
     this.#raftCore = new RaftCore(
       id,
       ports,
-      { ...host, onFailure: (failure) => this.#fail(failure) },
+      { ...deps, onFailure: (failure) => this.#fail(failure) },
       steps,
       options.raftStepper,
     );
-    this.#applier = new Applier({ ...host, onFailure: (failure) => this.#raftCore.fail(failure) }, options);
+    this.#applier = new Applier({ ...deps, onFailure: (failure) => this.#raftCore.fail(failure) }, options);
     this.#peers = new Peers({
-      ...host,
+      ...deps,
       appliedState: this.#applier.appliedState,
       isTermDurable: () => this.#raftCore.isTermDurable,
       isStopped: () => this.#isStopped,

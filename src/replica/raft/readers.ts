@@ -38,7 +38,7 @@ const initialSnapshot = stepper.start({
 export type ReadRequest = ClientRequest & { readonly op: RywReadOperation };
 
 /** The settings and callbacks that `Readers` needs from its replica. */
-type ReadersHost = {
+type ReadersDependencies = {
   readonly id: string;
   readonly waitMs: number;
   /** The maximum number of reads that may wait at once. Further reads are rejected. */
@@ -83,13 +83,13 @@ type Reader = { readonly actor: ChartActor<typeof rywReadMachine>; readonly requ
 export class Readers {
   readonly inbox = createInbox<ReadersEvent>((event) => this.#handleEvent(event));
   readonly outlet = new Subject<ReadersEffect>();
-  readonly #host: ReadersHost;
+  readonly #deps: ReadersDependencies;
   readonly #steps: Subject<ActorStep>;
   readonly #waitingReaders = new Map<number, Reader>();
   #nextReaderNumber = 1;
 
-  constructor(host: ReadersHost, steps: Subject<ActorStep>) {
-    this.#host = host;
+  constructor(deps: ReadersDependencies, steps: Subject<ActorStep>) {
+    this.#deps = deps;
     this.#steps = steps;
   }
 
@@ -103,9 +103,9 @@ export class Readers {
       case 'read.requested':
         return this.#begin(event.request, event.token, event.isTokenComplete);
       case 'state.advanced':
-        return this.#advance(this.#host.appliedIndex());
+        return this.#advance(this.#deps.appliedIndex());
       case 'leader.changed':
-        return this.#changeLeader(event.leader === this.#host.id);
+        return this.#changeLeader(event.leader === this.#deps.id);
       case 'read.settled':
         return this.#settle(event.read);
     }
@@ -117,8 +117,8 @@ export class Readers {
    * @param isTokenComplete true if `token` is known to cover everything that the client has seen from this node
    */
   #begin(request: ReadRequest, token: number, isTokenComplete: boolean): void {
-    const { id, waitMs, maxReaders } = this.#host;
-    const obstacle = this.#host.obstacle();
+    const { id, waitMs, maxReaders } = this.#deps;
+    const obstacle = this.#deps.obstacle();
     if (obstacle === 'notMember') return this.#refuse(request, `${id} ${READ_REFUSALS.notMember}`);
     if (this.#waitingReaders.size >= maxReaders) {
       const text = `${maxReaders} reads are waiting at this node already; try again later, or ask another node`;
@@ -136,10 +136,10 @@ export class Readers {
         key,
         token,
         preferFollower,
-        sinceMs: this.#host.nowMs(),
+        sinceMs: this.#deps.nowMs(),
         waitMs,
-        appliedIndex: obstacle === null ? this.#host.appliedIndex() : BELOW_EVERY_TOKEN,
-        leads: this.#host.isLeader(),
+        appliedIndex: obstacle === null ? this.#deps.appliedIndex() : BELOW_EVERY_TOKEN,
+        leads: this.#deps.isLeader(),
         // A recovery can take minutes, so the read goes to the leader without waiting.
         remembers: isTokenComplete && obstacle !== 'recovering',
         outcome: null,
@@ -154,10 +154,10 @@ export class Readers {
    * one.
    */
   #advance(index: number): void {
-    if (this.#waitingReaders.size === 0 || this.#host.obstacle() !== null) return;
+    if (this.#waitingReaders.size === 0 || this.#deps.obstacle() !== null) return;
     for (const [readerNumber, { actor }] of this.#waitingReaders) {
       if (actor.snapshot.context.token > index) continue;
-      this.#sendEvent(readerNumber, { type: 'applied', index, nowMs: this.#host.nowMs() });
+      this.#sendEvent(readerNumber, { type: 'applied', index, nowMs: this.#deps.nowMs() });
     }
   }
 
@@ -173,7 +173,7 @@ export class Readers {
       outcome: outcome as ReadOutcome | ErrorOutcome,
       index,
       servedBy,
-      nowMs: this.#host.nowMs(),
+      nowMs: this.#deps.nowMs(),
     });
   }
 
@@ -205,20 +205,20 @@ export class Readers {
   }
 
   #executeEffect(readerNumber: number, request: ReadRequest, effect: RywReadEffect): void {
-    const { id, timers } = this.#host;
+    const { id, timers } = this.#deps;
     const timerName = `ryw-read ${readerNumber}`;
     switch (effect.type) {
       case 'timer.set':
         emit(this.outlet, { type: 'commit.awaited' });
         return timers.set(timerName, effect.ms, () => {
           this.#sendEvent(readerNumber, { type: 'wait.timeout' });
-          this.#host.endTurn();
+          this.#deps.endTurn();
         });
       case 'timer.clear':
         return timers.clear(timerName);
       case 'serve': {
-        const index = this.#host.appliedIndex();
-        const value = this.#host.serve(effect.key);
+        const index = this.#deps.appliedIndex();
+        const value = this.#deps.serve(effect.key);
         if (value === null) return;
         const fields = {
           type: 'ryw_read_ok',

@@ -86,7 +86,7 @@ export function requestDeadlineMs(electionTimeoutMs: number = RAFT_DEFAULTS.elec
 }
 
 /** The callbacks that `Requests` needs from its replica. */
-type RequestsHost = {
+type RequestsDependencies = {
   nowMs(): number;
   /** Schedules a call to `checkDeadlines` in `ms` milliseconds, replacing any call scheduled earlier. */
   setTimer(ms: number): void;
@@ -123,9 +123,9 @@ export type RequestsEffect =
  * shares one `request` statechart.
  */
 export class Requests {
-  readonly inbox = createInbox<RequestsEvent>((event) => this.#handleEvent(event, this.#host.nowMs()));
+  readonly inbox = createInbox<RequestsEvent>((event) => this.#handleEvent(event, this.#deps.nowMs()));
   readonly outlet = new Subject<RequestsEffect>();
-  readonly #host: RequestsHost;
+  readonly #deps: RequestsDependencies;
   readonly #settings: RequestsSettings;
   readonly #steps: Subject<ActorStep> | undefined;
   /** One statechart snapshot for each batch that still has pending requests, ordered by request number. */
@@ -148,11 +148,11 @@ export class Requests {
 
   /** @param steps receives every statechart transition, for tracing */
   constructor(
-    host: RequestsHost,
+    deps: RequestsDependencies,
     settings: Pick<RequestsSettings, 'id' | 'incarnation'> & Partial<RequestsSettings>,
     steps?: Subject<ActorStep>,
   ) {
-    this.#host = host;
+    this.#deps = deps;
     const { deadlineMs = DEFAULT_LIMITS.deadlineMs } = settings;
     this.#settings = { ...DEFAULT_LIMITS, maxWaitMs: deadlineMs - LEADER_MARGIN_MS, ...settings };
     this.#incarnation = new Incarnation(settings.incarnation);
@@ -266,7 +266,7 @@ export class Requests {
     this.#deliverOutcomes(ownResults, id, nowMs);
     if (this.#leader !== id || ownResults.length === results.length) return;
     const forwardedResults = results.filter(({ origin }) => origin.node !== id);
-    const messages = outcomeMessages(forwardedResults, this.#term, maxMessageBytes, this.#host.sizeOf);
+    const messages = outcomeMessages(forwardedResults, this.#term, maxMessageBytes, this.#deps.sizeOf);
     for (const { to, message } of messages) emit(this.outlet, { type: 'forward', to, message });
   }
 
@@ -436,7 +436,7 @@ export class Requests {
     const ms = Math.max(1, Math.min(retryMs, sinceMs + deadlineMs - nowMs));
     if (this.#timerDueMs !== null && this.#timerDueMs <= nowMs + ms) return;
     this.#timerDueMs = nowMs + ms;
-    this.#host.setTimer(ms);
+    this.#deps.setTimer(ms);
   }
 
   #traceStep(

@@ -8,7 +8,7 @@ import { ActorTypes } from '../../../src/server/actors/model/actor-types.ts';
 import { splitName } from '../../../src/server/actors/model/record.ts';
 import { toRichJson } from '../../../src/server/actors/model/tagged-json.ts';
 import { Owner } from '../../../src/server/actors/owner/owner.ts';
-import type { OwnerHost } from '../../../src/server/actors/owner/ports.ts';
+import type { OwnerDependencies } from '../../../src/server/actors/owner/ports.ts';
 import type { ActorStore, Loaded } from '../../../src/server/actors/owner/store.ts';
 import { show } from '../../../src/server/actors/step/step.ts';
 import { STILL } from '../../../src/server/testing/scenario/world.ts';
@@ -59,14 +59,14 @@ export class MemoryOwner {
   readonly #requests = new Map<string, NonNullable<Loaded['storedResult']>>();
   readonly #runner: Partial<RunnerHost>;
   #endExecutor: (ending: ExecutorEnding) => void = () => {};
-  readonly #ports: Partial<OwnerHost>;
+  readonly #ports: Partial<OwnerDependencies>;
   #epoch = 0;
   #number = 0;
 
   constructor(
     machines: readonly AnyStateMachine[],
     runner: Partial<RunnerHost> = {},
-    ports: Partial<OwnerHost> = {},
+    ports: Partial<OwnerDependencies> = {},
   ) {
     this.#ports = ports;
     this.#runner = runner;

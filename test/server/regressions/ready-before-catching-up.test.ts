@@ -4,7 +4,7 @@ import { expect, it, onTestFinished } from 'vitest';
 import { emptyLog } from '../../../machines/raft/log.ts';
 import {
   type ClusterHealth,
-  type HealthHost,
+  type HealthDependencies,
   HealthMonitor,
 } from '../../../src/server/stores/raft/health.ts';
 import { freePorts } from '../../support/ports.ts';
@@ -92,7 +92,7 @@ it('a follower still reports its progress after its election timeout has expired
   };
   const replica = { raft: { snapshot: { context } }, state: { appliedIndex: 0 } };
   const host = { id: 'n3', replica, disk: null, scrubber: {}, nowMs: () => 0 };
-  const monitor = new HealthMonitor(host as unknown as HealthHost);
+  const monitor = new HealthMonitor(host as unknown as HealthDependencies);
   const rates = { receivedBytesPerSecond: 10, writtenBytesPerSecond: 20 };
   const follower = {
     id: 'n3',

@@ -10,7 +10,7 @@ export const MAX_COUNTED_ATTEMPTS = 4;
 
 const NO_EDIT: Edit = { type: 'attempt', invocations: new Map() };
 
-type AttemptsHost = {
+type StepAttemptsDependencies = {
   /** A hash of the deployed machines. It is part of each record's key, so changing them resets the counts. */
   readonly fingerprint: number;
   /** Commits an internal update together with an idempotency record, ahead of the actor's queued jobs. */
@@ -30,17 +30,17 @@ type CountedStep = { readonly job: Job; readonly key: string; number: number; at
 export class StepAttempts {
   readonly #store: ActorStore;
   readonly #queue: JobQueue;
-  readonly #host: AttemptsHost;
+  readonly #deps: StepAttemptsDependencies;
   readonly #countedSteps = new Map<Job, CountedStep>();
   /** Steps with an earlier recorded attempt. They run one at a time, so that a crash is blamed on the right one. */
   readonly #suspects = new Set<CountedStep>();
   /** The actors that have had a step in `#suspects`. Each of their repeated steps gets its own attempt record. */
   readonly #suspectedActors = new Set<string>();
 
-  constructor(store: ActorStore, queue: JobQueue, host: AttemptsHost) {
+  constructor(store: ActorStore, queue: JobQueue, deps: StepAttemptsDependencies) {
     this.#store = store;
     this.#queue = queue;
-    this.#host = host;
+    this.#deps = deps;
   }
 
   /**
@@ -49,7 +49,7 @@ export class StepAttempts {
    */
   begin(job: Job, key: string): void {
     invariant(!this.#countedSteps.has(job), 'the attempts of a job are counted once');
-    const countedStep = { job, key: `${this.#host.fingerprint} ${key}`, number: 1, attempts: 0 };
+    const countedStep = { job, key: `${this.#deps.fingerprint} ${key}`, number: 1, attempts: 0 };
     this.#countedSteps.set(job, countedStep);
     this.#loadAttemptRecords(countedStep);
   }
@@ -128,7 +128,7 @@ export class StepAttempts {
   #commitRecord(countedStep: CountedStep, edit: Edit, kind: AttemptKind, reply = () => {}): void {
     const idempotencyKey = buildKey(countedStep);
     countedStep.number += 1;
-    this.#host.record(countedStep.job.actor, edit, {
+    this.#deps.record(countedStep.job.actor, edit, {
       idempotencyKey,
       outcome: { type: 'step_attempt', kind },
       hash: 0,

@@ -1,9 +1,9 @@
 import { formatName } from '../step/step.ts';
 import type { Outbox } from './outbox.ts';
-import type { OwnerHost } from './ports.ts';
+import type { OwnerDependencies } from './ports.ts';
 import type { Job, JobQueue } from './queue.ts';
 
-type BackPressureHost = Pick<OwnerHost, 'timers' | 'notify'> & {
+type BackPressureDependencies = Pick<OwnerDependencies, 'timers' | 'notify'> & {
   readonly queue: JobQueue;
   readonly outbox: Outbox;
 };
@@ -17,18 +17,18 @@ const POLL_MS = 250;
 
 /** Blocks actors that send to a full mailbox until it has capacity. Their steps then run again. */
 export class BackPressure {
-  readonly #host: BackPressureHost;
+  readonly #deps: BackPressureDependencies;
   readonly #blockedSenders = new Map<string, BlockedSender>();
   /** The receivers whose full mailbox has been logged, so that each is logged only once. */
   readonly #loggedReceivers = new Set<string>();
 
-  constructor(host: BackPressureHost) {
-    this.#host = host;
+  constructor(deps: BackPressureDependencies) {
+    this.#deps = deps;
   }
 
   /** Delays the actor's incoming messages until the mailbox of `receiver` has capacity. Its timers wait for them. */
   holdMessage(name: string, receiver: string): void {
-    const resume = () => this.#host.outbox.resume(name);
+    const resume = () => this.#deps.outbox.resume(name);
     this.#blockSender(`message ${name}`, { receiver, hasChanged: () => false, resume });
   }
 
@@ -44,7 +44,7 @@ export class BackPressure {
     this.#blockSender(`job ${job.id}`, {
       receiver,
       hasChanged,
-      resume: () => this.#host.queue.schedule(actor),
+      resume: () => this.#deps.queue.schedule(actor),
     });
   }
 
@@ -54,11 +54,11 @@ export class BackPressure {
   }
 
   stop(): void {
-    this.#host.timers.clear(POLL_TIMER);
+    this.#deps.timers.clear(POLL_TIMER);
   }
 
   #blockSender(key: string, sender: BlockedSender): void {
-    const { timers, notify } = this.#host;
+    const { timers, notify } = this.#deps;
     const { receiver } = sender;
     if (this.#blockedSenders.size === 0) timers.set(POLL_TIMER, POLL_MS, () => this.#poll());
     this.#blockedSenders.set(key, sender);
@@ -69,7 +69,7 @@ export class BackPressure {
   }
 
   #poll(): void {
-    const { outbox, timers } = this.#host;
+    const { outbox, timers } = this.#deps;
     for (const [key, sender] of [...this.#blockedSenders]) {
       if (outbox.isFull(sender.receiver) && !sender.hasChanged()) continue;
       this.#blockedSenders.delete(key);

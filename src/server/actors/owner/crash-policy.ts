@@ -3,10 +3,10 @@ import { counted } from '../../../util/format.ts';
 import type { Source } from '../model/sources.ts';
 import { formatName } from '../step/step.ts';
 import { CulpritSearch, type SearchStep } from './culprit-search.ts';
-import type { OwnerHost } from './ports.ts';
+import type { OwnerDependencies } from './ports.ts';
 import { type Concurrency, Throttle } from './throttle.ts';
 
-type PolicyHost = Pick<OwnerHost, 'executor' | 'timers' | 'wallMs' | 'notify'> & {
+type CrashPolicyDependencies = Pick<OwnerDependencies, 'executor' | 'timers' | 'wallMs' | 'notify'> & {
   /** Whether the actor has an open invocation or an uncommitted job. */
   hasWork(name: string): boolean;
   /** Whether an invocation waits because of `limitOf`. */
@@ -49,7 +49,7 @@ const RELATED_CRASH_WINDOW_MS = 900_000;
  * no other actor's invocations run, and is blamed if the executor crashes in its code again.
  */
 export class CrashPolicy {
-  readonly #host: PolicyHost;
+  readonly #deps: CrashPolicyDependencies;
   readonly #throttle = new Throttle();
   readonly #search = new CulpritSearch();
   #searchStep: SearchStep = { heldBack: new Set(), trialMs: null };
@@ -59,8 +59,8 @@ export class CrashPolicy {
   /** The current series of related crashes, with the time and the lost invocations of the latest one. */
   #crashSeries = { crashes: 0, atMs: 0, keys: new Set<string>() };
 
-  constructor(host: PolicyHost) {
-    this.#host = host;
+  constructor(deps: CrashPolicyDependencies) {
+    this.#deps = deps;
   }
 
   /** Whether the invocations of this actor must not start now. */
@@ -98,8 +98,8 @@ export class CrashPolicy {
   }
 
   stop(): void {
-    this.#host.timers.clear(TICK_TIMER);
-    this.#host.timers.clear(SEARCH_TIMER);
+    this.#deps.timers.clear(TICK_TIMER);
+    this.#deps.timers.clear(SEARCH_TIMER);
   }
 
   /** Returns the task to blame if the actor on trial was running at the crash. */
@@ -112,7 +112,7 @@ export class CrashPolicy {
 
   #countCrash(lost: readonly LostInvocation[]): void {
     const { crashes, atMs, keys } = this.#crashSeries;
-    const nowMs = this.#host.wallMs();
+    const nowMs = this.#deps.wallMs();
     const lostAgain = lost.filter(({ key }) => keys.has(key)).length;
     const isSameWork = 2 * lostAgain > keys.size && nowMs - atMs < RELATED_CRASH_WINDOW_MS;
     this.#crashSeries = {
@@ -131,7 +131,7 @@ export class CrashPolicy {
     this.#throttle.halve(kind, running, { isRepeat: this.#crashSeries.crashes > 1, isOutOfMemory });
     const limit = counted(this.#throttle.limits[kind], kind.slice(0, -1));
     const text = `the executor crashed with ${running} ${kind} running, so it is limited to ${limit} for a while`;
-    this.#host.notify({ kind: 'executor', text });
+    this.#deps.notify({ kind: 'executor', text });
   }
 
   #beginTrial(suspect: ExecutorTask | null, lost: readonly LostInvocation[], isShared: boolean): void {
@@ -144,17 +144,17 @@ export class CrashPolicy {
     this.#previousSuspect = actor;
     this.#trial = { actor, isShared, leftMs: TRIAL.marginMs + 2 * Math.max(0, ...ages) };
     const text = `${formatName(actor)} may have caused the crash, so the invocations of other actors wait briefly`;
-    this.#host.notify({ kind: 'executor', actor, text });
+    this.#deps.notify({ kind: 'executor', actor, text });
   }
 
   #continueSearch(lost: readonly LostInvocation[]): ExecutorTask | null {
-    const step = this.#search.onCrash(new Set(lost.map(({ actor }) => actor)), this.#host.wallMs());
+    const step = this.#search.onCrash(new Set(lost.map(({ actor }) => actor)), this.#deps.wallMs());
     this.#followSearch(step);
     return step.culprit === undefined ? null : { actor: step.culprit, id: 0 };
   }
 
   #followSearch(step: SearchStep): void {
-    const { timers, onRelease } = this.#host;
+    const { timers, onRelease } = this.#deps;
     this.#searchStep = step;
     if (step.trialMs === null) return timers.clear(SEARCH_TIMER);
     timers.set(SEARCH_TIMER, step.trialMs, () => {
@@ -164,15 +164,15 @@ export class CrashPolicy {
   }
 
   #tickSoon(): void {
-    this.#host.timers.set(TICK_TIMER, TICK_MS, () => {
-      if (this.#host.executor.isRunning) this.#countSurvival();
+    this.#deps.timers.set(TICK_TIMER, TICK_MS, () => {
+      if (this.#deps.executor.isRunning) this.#countSurvival();
       if (this.#trial !== null || this.#throttle.isActive) this.#tickSoon();
     });
   }
 
   /** Ends the trial or raises the limits, once the executor has run for long enough. */
   #countSurvival(): void {
-    const { hasWork, isThrottled, onRelease } = this.#host;
+    const { hasWork, isThrottled, onRelease } = this.#deps;
     if (this.#trial !== null) {
       this.#trial.leftMs -= TICK_MS;
       if (this.#trial.leftMs > 0 && hasWork(this.#trial.actor)) return;

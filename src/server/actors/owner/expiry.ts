@@ -1,4 +1,4 @@
-import type { OwnerHost } from './ports.ts';
+import type { OwnerDependencies } from './ports.ts';
 import type { JobQueue } from './queue.ts';
 import type { ActorStore } from './store.ts';
 
@@ -11,31 +11,31 @@ const PAUSE_MS = { busy: 20, idle: 1000 } as const;
 /** Periodically deletes finished actors whose retention period (`meta.retention`) has expired. */
 export class ExpirySweeper {
   readonly #store: ActorStore;
-  readonly #host: OwnerHost;
+  readonly #deps: OwnerDependencies;
   readonly #queue: JobQueue;
 
-  constructor(store: ActorStore, host: OwnerHost, queue: JobQueue) {
+  constructor(store: ActorStore, deps: OwnerDependencies, queue: JobQueue) {
     this.#store = store;
-    this.#host = host;
+    this.#deps = deps;
     this.#queue = queue;
   }
 
   start(): void {
-    const { all, environment } = this.#host.types;
+    const { all, environment } = this.#deps.types;
     const hasRetention = all.some(({ retentionMs }) => retentionMs !== null);
     if (hasRetention && environment.enforcesRetention) this.#sweepAfter(PAUSE_MS.idle);
   }
 
   stop(): void {
-    this.#host.timers.clear(SWEEP_TIMER);
+    this.#deps.timers.clear(SWEEP_TIMER);
   }
 
   #sweepAfter(delayMs: number): void {
-    this.#host.timers.set(SWEEP_TIMER, delayMs, () => this.#sweep());
+    this.#deps.timers.set(SWEEP_TIMER, delayMs, () => this.#sweep());
   }
 
   #sweep(): void {
-    const { types, wallMs } = this.#host;
+    const { types, wallMs } = this.#deps;
     this.#sweepAfter(PAUSE_MS.idle);
     for (const { name: type, retentionMs } of types.all) {
       if (retentionMs === null) continue;

@@ -7,7 +7,7 @@ import { findRouteProblem, knowsEvent } from '../model/actor-types.ts';
 import { splitName } from '../model/record.ts';
 import type { Issue } from '../model/schemas.ts';
 import type { Checked } from '../step/step.ts';
-import type { OwnerHost } from './ports.ts';
+import type { OwnerDependencies } from './ports.ts';
 
 /** The time limit for an asynchronous schema. After it, the event is rejected, so that later events are not blocked. */
 const SCHEMA_TIMEOUT_MS = 30_000;
@@ -20,7 +20,7 @@ const MAX_PROBLEM_LENGTH = 2000;
  * This cannot happen inside the step, because a schema may be asynchronous.
  */
 export class ExternalValidator {
-  readonly #host: OwnerHost;
+  readonly #deps: OwnerDependencies;
   readonly #results = new WeakMap<OutboxMessage, Checked>();
   /**
    * The messages in whose schema an executor has died once. If it dies again, the message is rejected, because its
@@ -30,8 +30,8 @@ export class ExternalValidator {
   /** The names of the timeout timers of the pending validation calls. */
   readonly #pendingTimers = new Set<string>();
 
-  constructor(host: OwnerHost) {
-    this.#host = host;
+  constructor(deps: OwnerDependencies) {
+    this.#deps = deps;
   }
 
   /** Returns a message's validation result from `checkAll`, or undefined if the message is not external. */
@@ -51,13 +51,13 @@ export class ExternalValidator {
   }
 
   stop(): void {
-    for (const name of this.#pendingTimers) this.#host.timers.clear(name);
+    for (const name of this.#pendingTimers) this.#deps.timers.clear(name);
     this.#pendingTimers.clear();
   }
 
   /** Runs the checks that need no user code. Returns null if the machine's schemas still have to run. */
   #checkWithoutSchema({ to, event: text }: OutboxMessage): Checked | null {
-    const type = this.#host.types.get(splitName(to)[0]);
+    const type = this.#deps.types.get(splitName(to)[0]);
     const event: unknown = fromJson(text);
     if (!isClientEvent(event))
       return createInvalid('an event must be an object with a type, which does not begin with "xstate."');
@@ -74,7 +74,7 @@ export class ExternalValidator {
 
   /** Validates a message in the executor. Calls `next` when the result is recorded, or when it is time to retry. */
   #runSchemas(message: OutboxMessage, next: () => void): void {
-    const { executor, timers } = this.#host;
+    const { executor, timers } = this.#deps;
     const [type, id] = splitName(message.to);
     const name = `schema ${executor.createId()}`;
     const finish = (checked?: Checked) => {

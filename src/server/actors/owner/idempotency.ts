@@ -41,7 +41,7 @@ export type ActiveRequest = {
 /** A request hash that matches every request. External events use it, because `jsonb` does not preserve their text. */
 const ANY_REQUEST = 0;
 
-type DeduplicatorHost = {
+type DeduplicatorDependencies = {
   submit(name: string, op: ActorOperation, request: ActiveRequest): void;
   /** Reports whether this process may still queue jobs for the actor. */
   canSubmit(name: string): boolean;
@@ -52,7 +52,7 @@ type DeduplicatorHost = {
  * duplicate that arrives earlier waits here. It then runs as a retry and receives the stored result.
  */
 export class Deduplicator {
-  readonly #host: DeduplicatorHost;
+  readonly #deps: DeduplicatorDependencies;
   /** Maps the idempotency key of each in-flight request to the callbacks that resume its waiting duplicates. */
   readonly #duplicates = new TransientMap<string, ((index: number) => void)[]>();
   /** The in-flight external events by their key, and the function that releases the key after the last of them. */
@@ -61,8 +61,8 @@ export class Deduplicator {
     { copies: Set<ActiveRequest>; release(index: number): void }
   >();
 
-  constructor(host: DeduplicatorHost) {
-    this.#host = host;
+  constructor(deps: DeduplicatorDependencies) {
+    this.#deps = deps;
   }
 
   /** Queues a request, or makes it wait for an in-flight request with the same key. See `Owner.request`. */
@@ -76,7 +76,7 @@ export class Deduplicator {
     const name = nameOf(op.actor, op.id);
     const { ifIndex } = op;
     if (idempotencyKey === null)
-      return this.#host.submit(name, op, {
+      return this.#deps.submit(name, op, {
         idempotencyKey,
         hash: 0,
         ifIndex,
@@ -85,13 +85,13 @@ export class Deduplicator {
         reply,
       });
     const resume = (index: number) => {
-      if (this.#host.canSubmit(name)) this.admit(op, idempotencyKey, reply, startByMs, refusalKey);
+      if (this.#deps.canSubmit(name)) this.admit(op, idempotencyKey, reply, startByMs, refusalKey);
       // The key was reused for a different actor, which has since moved to another process.
       else reply(buildReusedKeyError(idempotencyKey), index);
     };
     const release = this.#claim(idempotencyKey, resume);
     if (release === null) return;
-    this.#host.submit(name, op, {
+    this.#deps.submit(name, op, {
       idempotencyKey,
       plain: isPlainKey(idempotencyKey) ? { refusalKey } : undefined,
       // The precondition is left out, because a retry may have read the actor again, after the original has changed it.
@@ -119,7 +119,7 @@ export class Deduplicator {
   ): boolean {
     const { clientId } = idempotencyKey;
     // Try again, unless the actor has moved to another process. In that case, its new owner delivers the event.
-    const resume = () => this.#host.canSubmit(to) && this.admitMessage(to, idempotencyKey, submit);
+    const resume = () => this.#deps.canSubmit(to) && this.admitMessage(to, idempotencyKey, submit);
     const { copies, release } = this.#messages.get(clientId) ?? {
       copies: new Set<ActiveRequest>(),
       release: this.#claim(idempotencyKey, resume),

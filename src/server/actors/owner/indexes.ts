@@ -1,7 +1,7 @@
 import type { ActorSummary } from '../../wire/actor-changes.ts';
 import type { ActorType } from '../model/actor-types.ts';
 import { hasFailed, isStale } from '../model/indexes.ts';
-import type { OwnerHost } from './ports.ts';
+import type { OwnerDependencies } from './ports.ts';
 import type { JobQueue } from './queue.ts';
 import type { ActorStore } from './store.ts';
 
@@ -27,16 +27,16 @@ type Sweep = {
  */
 export class IndexFill {
   readonly #store: ActorStore;
-  readonly #host: OwnerHost;
+  readonly #deps: OwnerDependencies;
   readonly #queue: JobQueue;
   #sweep: Sweep | null = null;
   #latestPage: readonly string[] = [];
   /** The number of partition takeovers when the backfill started. A change restarts the backfill. */
   #adoptions = -1;
 
-  constructor(store: ActorStore, host: OwnerHost, queue: JobQueue) {
+  constructor(store: ActorStore, deps: OwnerDependencies, queue: JobQueue) {
     this.#store = store;
-    this.#host = host;
+    this.#deps = deps;
     this.#queue = queue;
   }
 
@@ -50,18 +50,18 @@ export class IndexFill {
 
   stop(): void {
     this.#sweep = null;
-    this.#host.timers.clear(BACKFILL_TIMER);
+    this.#deps.timers.clear(BACKFILL_TIMER);
   }
 
   #beginSweep(retriesFailed: boolean, pauseMs: number): void {
-    const types = this.#host.types.all.filter(({ indexes }) => indexes.marks.size > 0);
+    const types = this.#deps.types.all.filter(({ indexes }) => indexes.marks.size > 0);
     if (types.length === 0) return this.stop();
     this.#sweep = { types, after: null, retriesFailed, hasFound: false };
     this.#advanceAfter(this.#sweep, pauseMs);
   }
 
   #advanceAfter(sweep: Sweep, ms: number): void {
-    this.#host.timers.set(BACKFILL_TIMER, ms, () => this.#advance(sweep));
+    this.#deps.timers.set(BACKFILL_TIMER, ms, () => this.#advance(sweep));
   }
 
   #advance(sweep: Sweep): void {

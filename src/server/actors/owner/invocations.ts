@@ -10,10 +10,10 @@ import { computeBackoffMs, MAX_PROMISES, Slots, type Source } from '../model/sou
 import type { AttemptOutcome } from '../step/actor-monitor.ts';
 import { type Edit, formatName } from '../step/step.ts';
 import { CrashPolicy } from './crash-policy.ts';
-import type { Backlog, OwnerHost } from './ports.ts';
+import type { Backlog, OwnerDependencies } from './ports.ts';
 import { type Handover, type RunningPromise, WindDown } from './wind-down.ts';
 
-type InvocationsHost = OwnerHost & {
+type InvocationsDependencies = OwnerDependencies & {
   epochOf(name: string): string;
   holds(name: string): boolean;
   /** Whether the actor has jobs that are not committed yet. */
@@ -90,7 +90,7 @@ const RECOVERY_RATE = { tickMs: 25, actors: 100, starts: 25 } as const;
  * extra commit. If no concurrency slot is free for that attempt, a later commit decrements the attempt count again.
  */
 export class Invocations {
-  readonly #host: InvocationsHost;
+  readonly #deps: InvocationsDependencies;
   readonly #actors = new Map<string, InvokingActor>();
   readonly #slots: Slots<OpenInvocation>;
   /**
@@ -130,12 +130,12 @@ export class Invocations {
   #isTicking = false;
   #isStopping = false;
 
-  constructor(host: InvocationsHost) {
-    this.#host = host;
-    this.#slots = new Slots(host.maxPromises ?? MAX_PROMISES, (source) => this.#crashPolicy.limitOf(source));
+  constructor(deps: InvocationsDependencies) {
+    this.#deps = deps;
+    this.#slots = new Slots(deps.maxPromises ?? MAX_PROMISES, (source) => this.#crashPolicy.limitOf(source));
     this.#crashPolicy = new CrashPolicy({
-      ...host,
-      hasWork: (name) => this.#actors.has(name) || host.isBusy(name),
+      ...deps,
+      hasWork: (name) => this.#actors.has(name) || deps.isBusy(name),
       isThrottled: () => this.#slots.isThrottled,
       onRelease: () => this.#unpark(),
     });
@@ -210,7 +210,7 @@ export class Invocations {
     const ended = [...actor.open.values()].filter(({ seenInCommit }) => seenInCommit !== actor.commits);
     // Order matters here. Deliver events before stopping, because an exit action may send a final event. Stop before
     // starting, because a new invocation may need a resource that the old one holds.
-    this.#host.executor.send({ type: 'follow', name, isInvoking: committed.length > 0, step });
+    this.#deps.executor.send({ type: 'follow', name, isInvoking: committed.length > 0, step });
     for (const open of ended) this.#removeInvocation(open);
     this.#dispatch();
     for (const child of unstarted) {
@@ -224,13 +224,13 @@ export class Invocations {
     if (actor.open.size === 0) this.#actors.delete(name);
     else this.#actors.set(name, actor);
     this.#dispatch();
-    this.#host.wake();
+    this.#deps.wake();
   }
 
   /** Queues the jobs that save changed attempt counters. */
   work(): void {
     for (const [name, invocations] of this.#unsaved)
-      this.#host.submit(name, { type: 'attempt', invocations });
+      this.#deps.submit(name, { type: 'attempt', invocations });
     this.#unsaved.clear();
   }
 
@@ -256,14 +256,14 @@ export class Invocations {
       open.mark === null
         ? { attemptId: `${(hash(0, key) >>> 0).toString(36)}-${attempt}`, attempt, position: 0 }
         : { ...open.mark, position: open.mark.position + 1 };
-    this.#host.publishProgress?.({ name: actor.name, index: actor.index, key, mark: open.mark, event });
+    this.#deps.publishProgress?.({ name: actor.name, index: actor.index, key, mark: open.mark, event });
   }
 
   onSettled({ id, outcome, retriedError }: Extract<ActorReport, { type: 'settled' }>): void {
     const open = this.#running.get(id);
     if (open === undefined) return;
     this.#endAttempt(open, outcome);
-    if (retriedError !== undefined && !this.#host.executor.isDraining) this.#retry(open, retriedError);
+    if (retriedError !== undefined && !this.#deps.executor.isDraining) this.#retry(open, retriedError);
     this.#dispatch();
   }
 
@@ -273,7 +273,7 @@ export class Invocations {
    * @returns the task that caused the crash, or null if it is unknown
    */
   onLoss(ending: ExecutorEnding): ExecutorTask | null {
-    const nowMs = this.#host.wallMs();
+    const nowMs = this.#deps.wallMs();
     const started = this.#listOpen().filter(({ phase }) => phase !== 'waiting');
     const lost = started
       .filter(({ phase }) => phase !== 'starting')
@@ -301,7 +301,7 @@ export class Invocations {
 
   /** The promises that are running, or whose result is not committed yet. */
   get runningPromises(): readonly RunningPromise[] {
-    const { executor, isBusy, wallMs } = this.#host;
+    const { executor, isBusy, wallMs } = this.#deps;
     if (executor.problem !== null) return [];
     const nowMs = wallMs();
     return this.#listOpen()
@@ -344,10 +344,10 @@ export class Invocations {
     for (const tracked of this.#listMoving()) {
       this.#removeInvocation(tracked);
       this.#actors.delete(tracked.actor.name);
-      this.#host.executor.send({ type: 'follow', name: tracked.actor.name, isInvoking: false, step: null });
+      this.#deps.executor.send({ type: 'follow', name: tracked.actor.name, isInvoking: false, step: null });
     }
     this.#dispatch();
-    this.#host.wake();
+    this.#deps.wake();
   }
 
   #listOpen(): readonly OpenInvocation[] {
@@ -355,13 +355,13 @@ export class Invocations {
   }
 
   #listMoving(): readonly OpenInvocation[] {
-    return this.#listOpen().filter(({ actor }) => !this.#host.holds(actor.name));
+    return this.#listOpen().filter(({ actor }) => !this.#deps.holds(actor.name));
   }
 
   /** Forgets all invocations and starts no new ones. Running code stops when the owner detaches from the executor. */
   close(): void {
     this.#isStopping = true;
-    this.#host.timers.clear('invocations');
+    this.#deps.timers.clear('invocations');
     this.#crashPolicy.stop();
     for (const tracked of this.#listOpen()) this.#removeInvocation(tracked);
     this.#actors.clear();
@@ -373,7 +373,7 @@ export class Invocations {
     if (!source.isPromise) return false;
     return this.#windDown.isActive
       ? this.#windDown.holdsBack(actor.name, source)
-      : this.#host.executor.isDraining;
+      : this.#deps.executor.isDraining;
   }
 
   #unpark(): void {
@@ -391,7 +391,7 @@ export class Invocations {
     row: ActorRow,
     reported: Source,
   ): void {
-    const { epochOf, holds, wallMs, submit, executor } = this.#host;
+    const { epochOf, holds, wallMs, submit, executor } = this.#deps;
     const sourceKey = JSON.stringify(reported);
     const source = this.#sources.get(sourceKey) ?? reported;
     let { invocation } = child;
@@ -431,7 +431,7 @@ export class Invocations {
 
   /** Assigns free concurrency slots to waiting invocations, and records a new attempt for each. */
   #dispatch(): void {
-    const { epochOf, holds } = this.#host;
+    const { epochOf, holds } = this.#deps;
     const isInherited = ({ actor, invocation }: OpenInvocation) => invocation.epoch !== epochOf(actor.name);
     while (!this.#isStopping) {
       const open = this.#slots.next((tracked) => this.#restartBudget > 0 || !isInherited(tracked));
@@ -471,14 +471,14 @@ export class Invocations {
   }
 
   #tickSoon(): void {
-    if (!this.#isTicking) this.#host.timers.set('invocations', RECOVERY_RATE.tickMs, () => this.#tick());
+    if (!this.#isTicking) this.#deps.timers.set('invocations', RECOVERY_RATE.tickMs, () => this.#tick());
     this.#isTicking = true;
   }
 
   #tick(): void {
     this.#isTicking = false;
     if (this.#isStopping) return;
-    for (const name of this.#takeUnrecovered()) this.#host.submit(name, { type: 'recover' });
+    for (const name of this.#takeUnrecovered()) this.#deps.submit(name, { type: 'recover' });
     // Restart the invocations suspected of causing crashes last, after all actors have been loaded. Otherwise the same
     // invocations would be running at every unrelated crash, and would be blamed for it.
     for (let capacity = PROBATION.capacity - this.#probationWeight; this.#unrecovered.length === 0; ) {
@@ -487,7 +487,7 @@ export class Invocations {
       if (next.phase === 'waiting') {
         capacity -= probationWeight(next.invocation);
         if (capacity < 0) break;
-        this.#slots.enqueue(next, this.#host.wallMs());
+        this.#slots.enqueue(next, this.#deps.wallMs());
       }
       this.#suspects.takeFirst();
     }
@@ -499,7 +499,7 @@ export class Invocations {
   #takeUnrecovered(): readonly string[] {
     const names = this.#unrecovered
       .splice(Math.max(0, this.#unrecovered.length - (RECOVERY_RATE.actors - this.#recoveringCount)))
-      .filter((name) => this.#host.holds(name));
+      .filter((name) => this.#deps.holds(name));
     this.#recoveringCount += names.length;
     return names.reverse();
   }
@@ -523,12 +523,12 @@ export class Invocations {
     const { name } = open.actor;
     open.invocation = { ...open.invocation, ...change };
     this.#unsaved.set(name, (this.#unsaved.get(name) ?? new Map()).set(open.child.key, open.invocation));
-    this.#host.wake();
+    this.#deps.wake();
   }
 
   /** Starts an invocation. The attempt must already be committed and hold a concurrency slot. */
   #start(open: OpenInvocation, row: ActorRow): void {
-    const { timers, types, wallMs, executor, epochOf } = this.#host;
+    const { timers, types, wallMs, executor, epochOf } = this.#deps;
     const { actor, child, invocation } = open;
     const { name } = actor;
     const id = executor.createId();
@@ -560,18 +560,18 @@ export class Invocations {
     // Add jitter so that invocations that failed together do not all retry at once.
     const jitter = 0.5 + ((hash(failures, open.child.key) >>> 8) % 1000) / 2000;
     const ms = Math.ceil(
-      this.#host.types.environment.scaleDelay(jitter * computeBackoffMs(open.source, failures)),
+      this.#deps.types.environment.scaleDelay(jitter * computeBackoffMs(open.source, failures)),
     );
-    const retryMs = this.#host.wallMs() + ms;
-    this.#host.measure?.({ kind: 'retry', source: open.source.name });
-    this.#host.timers.clear(`probation ${open.child.key}`);
+    const retryMs = this.#deps.wallMs() + ms;
+    this.#deps.measure?.({ kind: 'retry', source: open.source.name });
+    this.#deps.timers.clear(`probation ${open.child.key}`);
     this.#endProbation(open);
     this.#updateInvocation(open, { failures, error, retryMs, isWaiting: true, crashes: undefined });
     this.#backOff(open, ms);
   }
 
   #backOff(open: OpenInvocation, ms: number): void {
-    const { timers, wallMs } = this.#host;
+    const { timers, wallMs } = this.#deps;
     open.phase = 'waiting';
     timers.set(`delay ${open.child.key}`, Math.max(0, ms), () => {
       this.#slots.enqueue(open, wallMs());
@@ -581,7 +581,7 @@ export class Invocations {
 
   /** Releases the invocation's concurrency slot, and stops its attempt. A pending promise has its signal aborted. */
   #endAttempt(open: OpenInvocation, outcome: AttemptOutcome = 'stopped'): void {
-    const { timers, executor, measure, wallMs } = this.#host;
+    const { timers, executor, measure, wallMs } = this.#deps;
     const { child, source, phase, attemptId, beganMs } = open;
     open.phase = 'ended';
     open.attemptId = null;
@@ -602,7 +602,7 @@ export class Invocations {
   #removeInvocation(open: OpenInvocation): void {
     open.actor.open.delete(open.child.key);
     this.#unsaved.get(open.actor.name)?.delete(open.child.key);
-    this.#host.timers.clear(`probation ${open.child.key}`);
+    this.#deps.timers.clear(`probation ${open.child.key}`);
     this.#endProbation(open);
     this.#endAttempt(open);
   }

@@ -3,7 +3,7 @@ import type { ActorSummary } from '../../wire/actor-changes.ts';
 import { type ActorType, hasTimersOrInvocations } from '../model/actor-types.ts';
 import { isActiveIn, isLaterVersion } from '../model/migration.ts';
 import { resolveNodes } from '../model/xstate-internals.ts';
-import type { OwnerHost } from './ports.ts';
+import type { OwnerDependencies } from './ports.ts';
 import type { JobQueue } from './queue.ts';
 import type { ActorStore } from './store.ts';
 
@@ -17,7 +17,7 @@ const PAGE = { actors: 50, pauseMs: 100 } as const;
  */
 export class MigrationPass {
   readonly #store: ActorStore;
-  readonly #host: OwnerHost;
+  readonly #deps: OwnerDependencies;
   readonly #queue: JobQueue;
   /** The actor types still to scan. `#after` is the name of the last actor scanned in the first of them. */
   #types: ActorType[] = [];
@@ -26,22 +26,22 @@ export class MigrationPass {
   /** The number of partition takeovers when this scan started. A later takeover causes another scan. */
   #adoptions: number | null = null;
 
-  constructor(store: ActorStore, host: OwnerHost, queue: JobQueue) {
+  constructor(store: ActorStore, deps: OwnerDependencies, queue: JobQueue) {
     this.#store = store;
-    this.#host = host;
+    this.#deps = deps;
     this.#queue = queue;
   }
 
   start(): void {
-    if (this.#host.types.all.some(canStartWork)) this.#advanceSoon();
+    if (this.#deps.types.all.some(canStartWork)) this.#advanceSoon();
   }
 
   stop(): void {
-    this.#host.timers.clear(MIGRATION_TIMER);
+    this.#deps.timers.clear(MIGRATION_TIMER);
   }
 
   #advanceSoon(): void {
-    this.#host.timers.set(MIGRATION_TIMER, PAGE.pauseMs, () => this.#advance());
+    this.#deps.timers.set(MIGRATION_TIMER, PAGE.pauseMs, () => this.#advance());
   }
 
   #advance(): void {
@@ -49,7 +49,7 @@ export class MigrationPass {
     const adoptions = share?.adoptions() ?? 0;
     if (this.#types.length === 0 && adoptions !== this.#adoptions) {
       this.#adoptions = adoptions;
-      this.#types = this.#host.types.all.filter(canStartWork);
+      this.#types = this.#deps.types.all.filter(canStartWork);
     }
     const [type] = this.#types;
     if (type === undefined) return share && this.#advanceSoon();

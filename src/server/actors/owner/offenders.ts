@@ -1,10 +1,10 @@
 import { fromJson } from '../../../../machines/json.ts';
 import { explainEvent, splitName } from '../model/record.ts';
 import { formatName } from '../step/step.ts';
-import type { OwnerHost } from './ports.ts';
+import type { OwnerDependencies } from './ports.ts';
 import type { Job } from './queue.ts';
 
-type OffendersHost = Pick<OwnerHost, 'wallMs' | 'notify'> & {
+type OffendersDependencies = Pick<OwnerDependencies, 'wallMs' | 'notify'> & {
   /** Whether a promise is still open that several executors have lost. */
   hasRepeatedPromise(): boolean;
 };
@@ -35,13 +35,13 @@ const MEMORY_MS = 900_000;
  *   half of the executor's time. They wait longer while promises run that were lost more than once.
  */
 export class Offenders {
-  readonly #host: OffendersHost;
+  readonly #deps: OffendersDependencies;
   readonly #offences = new Map<string, Offence>();
   /** The offence from which the executor has not recovered yet, and the time at which its batch began. */
   #unrecovered: { readonly offence: Offence; readonly beganMs: number } | null = null;
 
-  constructor(host: OffendersHost) {
-    this.#host = host;
+  constructor(deps: OffendersDependencies) {
+    this.#deps = deps;
   }
 
   /** Records that the step of this job has ended the executor, in a batch that began at `beganMs`. */
@@ -49,7 +49,7 @@ export class Offenders {
     const kind = classify(job);
     if (kind === null) return;
     const { name } = job.actor;
-    const atMs = this.#host.wallMs();
+    const atMs = this.#deps.wallMs();
     const previous = this.#offences.get(kind);
     const offence: Offence = {
       count: (previous?.count ?? 0) + 1,
@@ -62,14 +62,14 @@ export class Offenders {
     this.#unrecovered = { offence, beganMs };
     if (previous === undefined) return;
     const text = `"${kind}" has ended the executor again, in ${formatName(name)}, so such requests are delayed or refused for a while`;
-    this.#host.notify({ kind: 'executor', actor: name, text });
+    this.#deps.notify({ kind: 'executor', actor: name, text });
   }
 
   /** Called whenever the executor is running. */
   noteRecovery(): void {
     if (this.#unrecovered === null) return;
     const { offence, beganMs } = this.#unrecovered;
-    const nowMs = this.#host.wallMs();
+    const nowMs = this.#deps.wallMs();
     offence.yieldsUntilMs = nowMs + (nowMs - beganMs);
     this.#unrecovered = null;
   }
@@ -86,17 +86,17 @@ export class Offenders {
   holdsBack(job: Job): boolean {
     const offence = this.#findOffence(job);
     if (offence === undefined || offence.byActor.size === 1 || job.cause.type === 'message') return false;
-    if (this.#host.wallMs() < offence.yieldsUntilMs) return true;
-    return this.#isBackingOff(offence) && this.#host.hasRepeatedPromise();
+    if (this.#deps.wallMs() < offence.yieldsUntilMs) return true;
+    return this.#isBackingOff(offence) && this.#deps.hasRepeatedPromise();
   }
 
   #isBackingOff({ count, atMs }: Restarts): boolean {
-    return count > 1 && this.#host.wallMs() < atMs + FIRST_BACKOFF_MS * 2 ** (count - 2);
+    return count > 1 && this.#deps.wallMs() < atMs + FIRST_BACKOFF_MS * 2 ** (count - 2);
   }
 
   #findOffence(job: Job): Offence | undefined {
     if (this.#offences.size === 0 || job.fault !== null) return undefined;
-    const nowMs = this.#host.wallMs();
+    const nowMs = this.#deps.wallMs();
     // An offence in the future means that the clock was set back, which must not prolong the wait.
     for (const [kind, { atMs }] of this.#offences)
       if (nowMs < atMs || nowMs > atMs + MEMORY_MS) this.#offences.delete(kind);

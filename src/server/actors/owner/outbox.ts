@@ -56,7 +56,7 @@ type Mailbox = { -readonly [Field in Exclude<keyof MailboxCounts, 'sender'>]: Ma
 /** The fields of a write that delete the receiver's stored messages or turn them into dead letters. */
 type MailboxChange = Pick<ActorChange, 'taken' | 'kept' | 'isRefused' | 'discarded'>;
 
-export type OutboxHost = {
+export type OutboxDependencies = {
   /**
    * Queues a job that delivers the message. The jobs of one receiver must run in order.
    * @returns false if queuing is delayed. The batch then ends with this message, so that no later one overtakes it
@@ -83,16 +83,16 @@ export type OutboxHost = {
  */
 export class Outbox {
   readonly #store: Pick<ActorStore, 'readMessages' | 'share'>;
-  readonly #host: OutboxHost;
+  readonly #deps: OutboxDependencies;
   readonly #mailboxes = new Map<string, Mailbox>();
   /** The mailboxes that have messages to load and are waiting for memory budget. */
   readonly #ready = new FairQueue<Mailbox>(FLOW_QUOTAS);
   readonly #freeBudget: { messages: number; characters: number } = { ...MEMORY_BUDGET };
   #isLoadingBatches = false;
 
-  constructor(store: Pick<ActorStore, 'readMessages' | 'share'>, host: OutboxHost) {
+  constructor(store: Pick<ActorStore, 'readMessages' | 'share'>, deps: OutboxDependencies) {
     this.#store = store;
-    this.#host = host;
+    this.#deps = deps;
   }
 
   /** The names of the actors whose mailboxes are full. */
@@ -260,14 +260,14 @@ export class Outbox {
       ? 'Retry the actor when it can accept the event'
       : 'Deploy code that handles the event';
     const text = `${formatName(to)} keeps an event from ${formatName(from)} as a dead letter: ${reason}. ${advice}, or discard it`;
-    this.#host.notify({ kind: 'dead letter', actor: to, text });
+    this.#deps.notify({ kind: 'dead letter', actor: to, text });
   }
 
   #logLoss({ to, waiting, deadLetters }: Mailbox, discarded: MailboxChange['discarded']): void {
     const count = deadLetters + (discarded === 'all' ? waiting : 0);
     if (count === 0) return;
     const text = `${formatName(to)} is deleted with ${counted(count, 'dead letter')}`;
-    this.#host.notify({ kind: 'dead letter', actor: to, text });
+    this.#deps.notify({ kind: 'dead letter', actor: to, text });
   }
 
   #isFull(name: string): boolean {
@@ -277,7 +277,7 @@ export class Outbox {
 
   #joinFlow(mailbox: Mailbox, flow: Flow): void {
     mailbox.flow = flow;
-    if (mailbox.batch !== null) this.#host.setMessageFlow(mailbox.to, flow);
+    if (mailbox.batch !== null) this.#deps.setMessageFlow(mailbox.to, flow);
     this.#schedule(mailbox);
   }
 
@@ -289,7 +289,7 @@ export class Outbox {
     this.#ready.delete(mailbox);
     if (!isBusy && mailbox.waiting + mailbox.deadLetters === 0) this.#mailboxes.delete(mailbox.to);
     if (mailbox.timerDueMs === null || (this.#mailboxes.has(mailbox.to) && hasUndelivered(mailbox))) return;
-    this.#host.releaseTimer(mailbox.to, mailbox.timerDueMs);
+    this.#deps.releaseTimer(mailbox.to, mailbox.timerDueMs);
     mailbox.timerDueMs = null;
   }
 
@@ -322,8 +322,8 @@ export class Outbox {
       batch.open = messages.length;
       const size = messages.reduce((sum, { event }) => sum + event.length, 0);
       this.#resizeBatch(batch, messages.length, size);
-      const last = messages.findIndex((message) => !this.#host.deliver(message));
-      this.#host.setMessageFlow(to, mailbox.flow);
+      const last = messages.findIndex((message) => !this.#deps.deliver(message));
+      this.#deps.setMessageFlow(to, mailbox.flow);
       if (last !== -1) batch.open = last + 1;
       if (messages.length === 0) {
         Object.assign(

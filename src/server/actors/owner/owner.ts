@@ -35,7 +35,7 @@ import { IndexFill } from './indexes.ts';
 import { Invocations } from './invocations.ts';
 import { MigrationPass } from './migration.ts';
 import { Outbox } from './outbox.ts';
-import type { Backlog, OwnerHost } from './ports.ts';
+import type { Backlog, OwnerDependencies } from './ports.ts';
 import { type Job, JobQueue, type LoadedActor } from './queue.ts';
 import { refuseDuringDeploy } from './reads.ts';
 import { StepScheduler } from './step-scheduler.ts';
@@ -81,7 +81,7 @@ const TAKEOVER_MS = 5000;
  */
 export class Owner {
   readonly #store: ActorStore;
-  readonly #host: OwnerHost;
+  readonly #deps: OwnerDependencies;
   readonly #queue: JobQueue;
   readonly #deduplicator: Deduplicator;
   readonly #timers: TimerPoller;
@@ -108,24 +108,24 @@ export class Owner {
   #peakLatency = { ms: 0, atMs: 0 };
   #isWorking = false;
 
-  constructor(store: ActorStore, ownerHost: OwnerHost) {
+  constructor(store: ActorStore, ownerDeps: OwnerDependencies) {
     // Skip wake-ups while `work` is running, because it checks for remaining work before it returns.
-    const host = { ...ownerHost, wake: () => (this.#isWorking ? undefined : ownerHost.wake()) };
-    const queue = new JobQueue(store, host);
+    const deps = { ...ownerDeps, wake: () => (this.#isWorking ? undefined : ownerDeps.wake()) };
+    const queue = new JobQueue(store, deps);
     const epochOf = (name: string) => store.epochOf(name);
     this.#store = store;
-    this.#host = host;
+    this.#deps = deps;
     this.#queue = queue;
-    this.#takenOverMs = host.wallMs();
+    this.#takenOverMs = deps.wallMs();
     this.#deduplicator = new Deduplicator({
       submit: (name, op, request) => queue.submit(name, op, request),
       canSubmit: (name) => queue.isBusy(name) || queue.holds(name),
     });
-    this.#timers = new TimerPoller(store, host, queue);
-    this.#expiry = new ExpirySweeper(store, host, queue);
-    this.#migration = new MigrationPass(store, host, queue);
-    this.#indexFill = new IndexFill(store, host, queue);
-    this.#validator = new ExternalValidator(host);
+    this.#timers = new TimerPoller(store, deps, queue);
+    this.#expiry = new ExpirySweeper(store, deps, queue);
+    this.#migration = new MigrationPass(store, deps, queue);
+    this.#indexFill = new IndexFill(store, deps, queue);
+    this.#validator = new ExternalValidator(deps);
     const readMessages: ActorStore['readMessages'] = (query, completed) =>
       store.readMessages(query, (messages) => this.#validator.checkAll(messages, () => completed(messages)));
     this.#outbox = new Outbox(
@@ -138,21 +138,21 @@ export class Owner {
       },
     );
     this.#invocations = new Invocations({
-      ...host,
+      ...deps,
       epochOf,
       holds: (name) => queue.holds(name),
       isBusy: (name) => queue.isBusy(name),
       submit: (name, cause) => queue.submit(name, cause),
     });
     this.#attempts = new StepAttempts(store, queue, {
-      fingerprint: host.types.fingerprint,
+      fingerprint: deps.types.fingerprint,
       record: (actor, edit, request) => {
         this.#scheduler.runEdit(queue.createJob(actor, edit, request));
-        host.wake();
+        deps.wake();
       },
     });
     this.#scheduler = new StepScheduler({
-      ...host,
+      ...deps,
       queue,
       outbox: this.#outbox,
       attempts: this.#attempts,
@@ -163,12 +163,12 @@ export class Owner {
       takenOverMs: () => this.#takenOverMs,
       complete: (job, cause, result) => this.#complete(job, cause, result),
     });
-    host.executor.attach({
+    deps.executor.attach({
       receive: (message) => {
         this.#inbox.push(message);
-        host.wake();
+        deps.wake();
       },
-      wake: host.wake,
+      wake: deps.wake,
     });
     store.scan((names, arrivals) => {
       this.#invocations.recover(names);
@@ -203,7 +203,7 @@ export class Owner {
   reportUnreadable(actor: string, text: string): void {
     if (this.#loggedUnreadable.has(actor)) return;
     this.#loggedUnreadable.add(actor);
-    this.#host.notify({ kind: 'failed actor', actor, text });
+    this.#deps.notify({ kind: 'failed actor', actor, text });
   }
 
   /**
@@ -221,7 +221,7 @@ export class Owner {
     deadlineMs = Number.POSITIVE_INFINITY,
     refusalKey: IdempotencyKey | null = null,
   ): void {
-    const nowMs = this.#host.wallMs();
+    const nowMs = this.#deps.wallMs();
     // With half of its time to start, a request always passes an idle owner, however slow the latest commit was.
     const reserveMs = Math.min((deadlineMs - nowMs) / 2, RESERVE.leastMs + 2 * this.#peakLatencyAt(nowMs));
     this.#deduplicator.admit(op, idempotencyKey, reply, deadlineMs - reserveMs, refusalKey);
@@ -233,7 +233,7 @@ export class Owner {
   }
 
   #noteLatency({ timeMs }: StepReport): void {
-    const atMs = this.#host.wallMs();
+    const atMs = this.#deps.wallMs();
     if (atMs - timeMs > this.#peakLatencyAt(atMs)) this.#peakLatency = { ms: atMs - timeMs, atMs };
   }
 
@@ -242,7 +242,7 @@ export class Owner {
    * @param limit the maximum number of actors to send to the executor
    */
   work(limit = Number.POSITIVE_INFINITY): void {
-    const { executor, notify, wake } = this.#host;
+    const { executor, notify, wake } = this.#deps;
     this.#isWorking = true;
     this.#readInbox();
     this.#invocations.work();
@@ -304,7 +304,7 @@ export class Owner {
 
   /** Starts the timers and the index backfill for actors that this process has just taken over. */
   adopt(): void {
-    this.#takenOverMs = this.#host.wallMs();
+    this.#takenOverMs = this.#deps.wallMs();
     this.#timers.pollAt(this.#takenOverMs);
     this.#indexFill.start();
   }
@@ -319,7 +319,7 @@ export class Owner {
     this.#validator.stop();
     this.#queue.stop();
     this.#invocations.close();
-    this.#host.executor.detach();
+    this.#deps.executor.detach();
   }
 
   get #hasCapacity(): boolean {
@@ -343,7 +343,7 @@ export class Owner {
   #deliver(message: OutboxMessage): boolean {
     const { id, to, traceparent } = message;
     const idempotencyKey = keyOfMessage(message);
-    const isRecent = this.#host.wallMs() < this.#takenOverMs + TAKEOVER_MS;
+    const isRecent = this.#deps.wallMs() < this.#takenOverMs + TAKEOVER_MS;
     const isRepeat = isRecent && !id.startsWith(`${this.#store.epochOf(to)}-`);
     const cause = { type: 'message', message, traceparent, checked: this.#validator.get(message) } as const;
     const submit = (request?: ActiveRequest) => this.#queue.submit(to, cause, request, isRepeat);
@@ -360,9 +360,9 @@ export class Owner {
   #submitEvent({ name, cause }: Extract<ActorReport, { type: 'event' }>): void {
     const isRepeat = this.#invocations.isInheritedPromise(name, cause.from);
     // The shutdown itself may have caused a failure. The invocation then stays open, and the next owner runs it again.
-    const isLeftOpen = this.#host.executor.isDraining && FAILURE_EVENT_TYPES.includes(cause.eventType);
+    const isLeftOpen = this.#deps.executor.isDraining && FAILURE_EVENT_TYPES.includes(cause.eventType);
     if (isLeftOpen || !this.#queue.submit(name, cause, undefined, isRepeat))
-      this.#host.executor.send({ type: 'release', eventIds: [cause.eventId] });
+      this.#deps.executor.send({ type: 'release', eventIds: [cause.eventId] });
   }
 
   /** Handles an executor crash. If a step caused it, that step fails. If an invocation did, its actor is suspended. */
@@ -381,11 +381,11 @@ export class Owner {
 
   /** Applies a job's result to the in-memory actor, and queues its write. */
   #complete(job: Job, cause: JobCause | Edit, jobResult: StepResult | StepReport): void {
-    const { executor, measure } = this.#host;
+    const { executor, measure } = this.#deps;
     const { actor } = job;
     const before = actor.row ?? null;
     const report = 'timeMs' in jobResult ? jobResult : this.#describeResult(actor, cause, jobResult);
-    const result = refuseDuringDeploy(this.#host, actor.name, cause, report);
+    const result = refuseDuringDeploy(this.#deps, actor.name, cause, report);
     if (cause.type === 'recover') this.#invocations.onRecovered();
     else if (cause.type === 'invocation') executor.send({ type: 'release', eventIds: [cause.eventId] });
     else if (cause.type === 'timer' && job.fault === null)
@@ -421,7 +421,7 @@ export class Owner {
 
   /** Builds the `StepReport` (time, row delta, history entry) for a job that ran in the node, not the executor. */
   #describeResult({ name, row = null }: LoadedActor, cause: JobCause | Edit, result: StepResult): StepReport {
-    const { types, wallMs } = this.#host;
+    const { types, wallMs } = this.#deps;
     const report: StepReport = { ...result, timeMs: wallMs(), durationMs: 0 };
     if (row !== null && 'row' in result) report.delta = diffRows(row, result.row);
     report.history = buildHistoryStep(types, name, cause as Edit, row, result, report.timeMs);
@@ -493,7 +493,7 @@ export class Owner {
     if (plain === undefined) return record;
     if (refusal !== undefined)
       return plain.refusalKey === null ? undefined : { ...record, idempotencyKey: plain.refusalKey };
-    const type = this.#host.types.get(splitName(name)[0]);
+    const type = this.#deps.types.get(splitName(name)[0]);
     return { ...record, retentionMs: type?.idempotencyRetentionMs ?? RETENTION_MS.plain };
   }
 
@@ -522,7 +522,7 @@ export class Owner {
       request.reply(outcomeWithoutStep(cause, result) ?? outcomeOfChange(change), index);
     else if (request !== undefined) respondToRetry(request, before, index);
     this.#finish(completed, change);
-    if (this.#queue.length > 0) this.#host.wake();
+    if (this.#queue.length > 0) this.#deps.wake();
   }
 
   /** Marks a job as finished, and logs its error if it failed. */
@@ -536,7 +536,7 @@ export class Owner {
     if (failure !== undefined && !failure.isUnreadable && !isMistake) {
       const frames = innerFrames(failure.stack, 3);
       const text = `${failure.text}${kind === 'suspended' ? '; it is suspended' : ''}`;
-      this.#host.notify({
+      this.#deps.notify({
         kind: 'failed actor',
         actor: job.actor.name,
         text: frames.length === 0 ? text : `${text}; thrown ${frames.join(' ')}`,
@@ -551,11 +551,11 @@ export class Owner {
 
   /** Shows a committed step to traces and the live inspector. All events of a shared save get its final snapshot. */
   #traceStep({ job, cause, result }: CompletedJob, row: ActorRow, emitted: JsonText): void {
-    const observe = this.#host.observer();
+    const observe = this.#deps.observer();
     if (observe === null) return;
     const { name } = job.actor;
     const [type] = splitName(name);
-    const { machine } = this.#host.types.get(type) ?? {};
+    const { machine } = this.#deps.types.get(type) ?? {};
     const event = result.event ?? { type: cause.type === 'create' ? 'xstate.init' : cause.type };
     const step = {
       actor: formatName(name),

@@ -8,14 +8,14 @@ import type { ActorTypes } from '../model/actor-types.ts';
 import type { Measurement } from '../step/actor-monitor.ts';
 
 /** The dependencies of an `Owner`, the object that runs durable actors in this process. */
-export type OwnerHost = {
+export type OwnerDependencies = {
   /** The actor types. If an executor process runs the user's code, these are copies of the machines without code. */
   readonly types: ActorTypes;
   readonly executor: Executor;
   readonly timers: Timers;
   /** The maximum number of invoked promises that run concurrently; the rest wait. Defaults to `MAX_PROMISES`. */
   readonly maxPromises?: number | undefined;
-  /** Sends a progress event to the actor's watchers. Omitted if the host has no clients that watch. */
+  /** Sends a progress event to the actor's watchers. Omitted if the process has no clients that watch. */
   readonly publishProgress?: ((progress: EmittedProgress) => void) | undefined;
   /** Receives measurements for the metrics. */
   readonly measure?: ((measurement: Measurement) => void) | undefined;

@@ -6,7 +6,7 @@ import { splitName } from '../model/record.ts';
 import type { Edit, UserCodeFault } from '../step/step.ts';
 import { FairQueue, type Flow } from './fair-queue.ts';
 import type { ActiveRequest } from './idempotency.ts';
-import type { OwnerHost } from './ports.ts';
+import type { OwnerDependencies } from './ports.ts';
 import type { ActorStore } from './store.ts';
 
 /** A unit of work for one actor: either a step of its machine, or an internal update (an `Edit`). */
@@ -81,7 +81,7 @@ const NO_SENDER: Flow = ['message', ''];
  */
 export class JobQueue {
   readonly #store: ActorStore;
-  readonly #host: OwnerHost;
+  readonly #deps: OwnerDependencies;
   readonly #actors = new TransientMap<string, LoadedActor>();
   /** The scheduled actors whose next job has not been examined yet. Some jobs finish without the executor. */
   #arrived: LoadedActor[] = [];
@@ -95,9 +95,9 @@ export class JobQueue {
   /** Whether a fast actor has run since a slow actor last ran. If not, slow actors need not wait. */
   #hasFastActorRun = false;
 
-  constructor(store: ActorStore, host: OwnerHost) {
+  constructor(store: ActorStore, deps: OwnerDependencies) {
     this.#store = store;
-    this.#host = host;
+    this.#deps = deps;
   }
 
   /** The number of actors that are waiting to run. */
@@ -197,7 +197,7 @@ export class JobQueue {
   scanMailbox(actor: LoadedActor, untilMs: number): boolean {
     const { share } = this.#store;
     if (share === undefined || actor.scannedMs >= untilMs) return false;
-    const beganMs = Math.max(untilMs, this.#host.wallMs());
+    const beganMs = Math.max(untilMs, this.#deps.wallMs());
     share.scanMailbox(actor.name, () => {
       actor.scannedMs = beganMs;
       this.schedule(actor);
@@ -208,8 +208,8 @@ export class JobQueue {
   /** Creates a job without queuing it. The actor stays in memory until the job is passed to `finish`. */
   createJob(actor: LoadedActor, cause: JobCause | Edit, request?: ActiveRequest): Job {
     actor.jobs += 1;
-    const id = this.#host.executor.createId();
-    const nowMs = this.#host.wallMs();
+    const id = this.#deps.executor.createId();
+    const nowMs = this.#deps.wallMs();
     const timeMs = cause.type === 'message' ? Math.min(nowMs, cause.message.sentMs) : nowMs;
     return { id, actor, cause, request, timeMs, timerAhead: null, fault: null, isRepeat: false };
   }
@@ -219,7 +219,7 @@ export class JobQueue {
     actor.isScheduled = actor.queue.length > 0;
     if (!actor.isScheduled) return;
     this.#arrived.push(actor);
-    this.#host.wake();
+    this.#deps.wake();
   }
 
   /** Removes and returns the newly scheduled actors. The caller must pass each to `schedule` or `enqueueForExecutor`. */
@@ -255,7 +255,7 @@ export class JobQueue {
 
   /** Records how long an actor's steps took. If they were slow and other actors have work, all slow actors pause. */
   noteSequence(actor: LoadedActor, steps: readonly StepReport[]): void {
-    const { timers, wake } = this.#host;
+    const { timers, wake } = this.#deps;
     const ms = steps.reduce((sum, { durationMs }) => sum + durationMs, 0);
     const jobs = steps.reduce((sum, step) => sum + countOrders(step), 0);
     actor.stepMs = Math.min(actor.latestStepMs, ms / jobs);
@@ -281,7 +281,7 @@ export class JobQueue {
   }
 
   stop(): void {
-    this.#host.timers.clear(SLOW_TIMER);
+    this.#deps.timers.clear(SLOW_TIMER);
   }
 
   #queueOf({ isSlow }: LoadedActor): FairQueue<LoadedActor> {

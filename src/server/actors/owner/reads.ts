@@ -7,7 +7,7 @@ import { knowsEvent } from '../model/actor-types.ts';
 import { explainActor, explainEvent, splitName } from '../model/record.ts';
 import type { StepRefusal } from '../step/result.ts';
 import { type Edit, formatName, type Shown, showAsStored, showUnreadable } from '../step/step.ts';
-import type { OwnerHost } from './ports.ts';
+import type { OwnerDependencies } from './ports.ts';
 
 /** This file builds the responses to actor reads from committed rows. */
 
@@ -40,7 +40,7 @@ export function buildUnknownEventError(type: string, event: string): StepRefusal
 
 /** Turns a rejection into a retryable error if a rolling deploy runs and another process's code may accept it. */
 export function refuseDuringDeploy(
-  host: Pick<OwnerHost, 'types' | 'hasOtherCode'>,
+  deps: Pick<OwnerDependencies, 'types' | 'hasOtherCode'>,
   name: string,
   cause: JobCause | Edit,
   result: StepReport,
@@ -48,9 +48,9 @@ export function refuseDuringDeploy(
   const { failure, event } = result;
   if (result.kind !== 'refused') return result;
   const [type] = splitName(name);
-  if (!host.hasOtherCode?.(type)) return result;
+  if (!deps.hasOtherCode?.(type)) return result;
   if (failure?.isUnreadable) return { ...result, error: buildDeployError(failure.text) };
-  const machine = host.types.get(type)?.machine;
+  const machine = deps.types.get(type)?.machine;
   if (cause.type !== 'send' || !event || !machine || knowsEvent(machine, event.type)) return result;
   return { ...result, error: buildUnknownEventError(type, event.type) };
 }
@@ -60,7 +60,7 @@ export function refuseDuringDeploy(
  * @param done receives the actor, or an error if the executor is unavailable. It may be called synchronously
  */
 export function showActor(
-  { types, executor }: Pick<OwnerHost, 'types' | 'executor'>,
+  { types, executor }: Pick<OwnerDependencies, 'types' | 'executor'>,
   name: string,
   row: ActorRow,
   done: (shown: Shown | StepRefusal) => void,

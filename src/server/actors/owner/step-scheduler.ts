@@ -19,10 +19,10 @@ import { BackPressure } from './back-pressure.ts';
 import type { Flow } from './fair-queue.ts';
 import { Offenders } from './offenders.ts';
 import type { Outbox } from './outbox.ts';
-import type { OwnerHost } from './ports.ts';
+import type { OwnerDependencies } from './ports.ts';
 import type { Job, JobQueue, LoadedActor } from './queue.ts';
 
-type StepSchedulerHost = OwnerHost & {
+type StepSchedulerDependencies = OwnerDependencies & {
   readonly queue: JobQueue;
   readonly outbox: Outbox;
   readonly attempts: StepAttempts;
@@ -70,7 +70,7 @@ const BLOCKED = { isBusy: true, isBlocked: true } as const;
  * job stays in its queue until it has a result, so an executor crash loses no job.
  */
 export class StepScheduler {
-  readonly #host: StepSchedulerHost;
+  readonly #deps: StepSchedulerDependencies;
   readonly #backPressure: BackPressure;
   readonly #offenders: Offenders;
   #batch: readonly RunningSequence[] | null = null;
@@ -82,26 +82,26 @@ export class StepScheduler {
   /** The highest job id at the latest executor crash. Invocation events with job ids up to this one are lost. */
   #lostId = 0;
 
-  constructor(host: StepSchedulerHost) {
-    this.#host = host;
-    this.#backPressure = new BackPressure(host);
-    this.#offenders = new Offenders(host);
+  constructor(deps: StepSchedulerDependencies) {
+    this.#deps = deps;
+    this.#backPressure = new BackPressure(deps);
+    this.#offenders = new Offenders(deps);
   }
 
   /** Whether any job is ready for `run`. */
   get hasWork(): boolean {
-    const { queue } = this.#host;
+    const { queue } = this.#deps;
     return queue.hasArrivals || (queue.hasReadyActors && this.#maySendBatch);
   }
 
   /** Whether a batch can be sent now. No event signals free disk space, so `#sweep` keeps waking the owner to check. */
   get #maySendBatch(): boolean {
-    return this.#batch === null && this.#host.executor.isRunning && !this.#host.lacksSpace?.();
+    return this.#batch === null && this.#deps.executor.isRunning && !this.#deps.lacksSpace?.();
   }
 
   /** Runs the jobs that need no user code. If the executor is idle, also sends it the steps of up to `limit` actors. */
   run(limit: number): void {
-    const { queue, executor, observer, timers, wallMs } = this.#host;
+    const { queue, executor, observer, timers, wallMs } = this.#deps;
     if (executor.isRunning) this.#offenders.noteRecovery();
     for (const actor of queue.takeArrivals())
       if (this.#advance(actor) !== null) queue.enqueueForExecutor(actor);
@@ -124,7 +124,7 @@ export class StepScheduler {
   /** Runs an internal update at once, before the actor's queued jobs. The actor must have no steps in the executor. */
   runEdit(job: Job): void {
     const { cause, result = UNCHANGED } = this.#resolveJob(job);
-    this.#host.complete(job, cause, result);
+    this.#deps.complete(job, cause, result);
   }
 
   /** Handles the executor's results for the running batch, and reschedules its actors. */
@@ -138,7 +138,7 @@ export class StepScheduler {
       for (const [at, report] of sequenceReports.entries()) {
         reported += countOrders(report);
         const { id } = running.sequence.steps[reported - 1]!;
-        if (report.isRetained && at >= taken) this.#host.executor.send({ type: 'discard', step: id });
+        if (report.isRetained && at >= taken) this.#deps.executor.send({ type: 'discard', step: id });
       }
       if (running.jobs.length > 0 && sequenceReports.length > 0)
         this.#rescheduleActor(running.actor, sequenceReports[taken]);
@@ -150,7 +150,7 @@ export class StepScheduler {
    * @returns whether a step of that batch caused the crash. That step is marked to fail
    */
   onLoss(ending: ExecutorEnding, culprit: ExecutorTask | null): boolean {
-    const { queue, executor } = this.#host;
+    const { queue, executor } = this.#deps;
     const batch = (this.#batch ?? []).filter(({ jobs }) => jobs.length > 0);
     const id = culprit?.id;
     const crashedJob = batch.flatMap(({ jobs }) => jobs).find((job) => job.id === id);
@@ -176,10 +176,10 @@ export class StepScheduler {
   /** Fails the request that has ended the executor at once, because the next executor may load after its deadline. */
   #failRequest({ actor: { name, row = null }, cause, fault }: Job): StepResult | null {
     if (cause.type !== 'send' && cause.type !== 'create') return null;
-    const result = step(this.#host.types, name, row, cause, NO_CONTEXT, fault);
+    const result = step(this.#deps.types, name, row, cause, NO_CONTEXT, fault);
     if (result.kind !== 'refused' || result.failure === undefined) return null;
     const { text: reason, stack } = result.failure;
-    this.#host.executor.send({ type: 'failed', name, fault: { reason, stack }, isSuspended: false });
+    this.#deps.executor.send({ type: 'failed', name, fault: { reason, stack }, isSuspended: false });
     return result;
   }
 
@@ -191,7 +191,7 @@ export class StepScheduler {
   }
 
   stop(): void {
-    this.#host.timers.clear(SWEEP_TIMER);
+    this.#deps.timers.clear(SWEEP_TIMER);
     this.#backPressure.stop();
   }
 
@@ -200,7 +200,7 @@ export class StepScheduler {
    * @param overflow the discarded result of the step that sent to a full mailbox, if any
    */
   #rescheduleActor(actor: LoadedActor, overflow: StepReport | undefined): void {
-    const { queue, complete } = this.#host;
+    const { queue, complete } = this.#deps;
     const [job] = actor.queue;
     if (overflow === undefined || job === undefined) return queue.schedule(actor);
     const receiver = this.#findFullReceiver(actor, overflow);
@@ -221,12 +221,12 @@ export class StepScheduler {
 
   /** Returns a receiver of the step's events whose mailbox is full. The actor itself is exempt, to avoid a deadlock. */
   #findFullReceiver({ name }: LoadedActor, report: StepReport): string | undefined {
-    return writesOf(report).sent?.find(({ to }) => to !== name && this.#host.outbox.isFull(to))?.to;
+    return writesOf(report).sent?.find(({ to }) => to !== name && this.#deps.outbox.isFull(to))?.to;
   }
 
   /** Completes an actor's jobs with their results, up to the first that sent to a full mailbox. Returns the count. */
   #takeReports({ actor, flow, sequence, jobs }: RunningSequence, reports: readonly StepReport[]): number {
-    const { queue, complete, measure } = this.#host;
+    const { queue, complete, measure } = this.#deps;
     if (jobs.length === 0) return 0;
     invariant(actor.row === sequence.row, 'a row stays as it is during its sequence', () => actor.name);
     invariant(actor.running === jobs.length, 'an actor counts the jobs that the executor runs for it');
@@ -261,7 +261,7 @@ export class StepScheduler {
       if (steps >= BATCH_LIMIT.steps || characters >= BATCH_LIMIT.characters) break;
       const first = this.#advance(actor);
       if (first === null) {
-        this.#host.queue.endSequence(actor, flow);
+        this.#deps.queue.endSequence(actor, flow);
         continue;
       }
       const running = this.#buildSequence(actor, flow, first, BATCH_LIMIT.characters - characters);
@@ -275,7 +275,7 @@ export class StepScheduler {
   /** Collects an actor's next steps for the executor. It stops at a job that depends on earlier steps' results. */
   #buildSequence(actor: LoadedActor, flow: Flow, first: JobCause, maxCharacters: number): RunningSequence {
     const { name, queue, row = null } = actor;
-    const epoch = this.#host.epochOf(name);
+    const epoch = this.#deps.epochOf(name);
     const steps: StepOrder[] = [];
     let characters = 0;
     for (const job of queue) {
@@ -290,7 +290,7 @@ export class StepScheduler {
     }
     invariant(actor.running === 0, 'an actor is in one batch at a time');
     actor.running = steps.length;
-    const isInvoking = this.#host.isInvoking(name);
+    const isInvoking = this.#deps.isInvoking(name);
     return {
       actor,
       flow,
@@ -306,12 +306,12 @@ export class StepScheduler {
     if (!EVENT_CAUSES.includes(first.cause.type) || followsTimer(job)) return false;
     // The next job may end the executor, too, and the report of this fault would be lost with it.
     if (first.fault !== null || this.#offenders.findRefusal(job) !== null) return false;
-    if (isRepeat && this.#host.executor.mayHaveEndedOwner && !this.#host.attempts.coversSequence(first))
+    if (isRepeat && this.#deps.executor.mayHaveEndedOwner && !this.#deps.attempts.coversSequence(first))
       return false;
     if (request !== undefined && (request.storedResult !== null || this.#offenders.holdsBack(job)))
       return false;
     if (cause.type === 'message')
-      return !this.#host.outbox.isHolding(actor.name) && !this.#host.outbox.awaitsRetry(cause.message);
+      return !this.#deps.outbox.isHolding(actor.name) && !this.#deps.outbox.awaitsRetry(cause.message);
     if (cause.type === 'send') return request?.ifIndex === undefined;
     return cause.type === 'invocation' && id > this.#lostId;
   }
@@ -321,7 +321,7 @@ export class StepScheduler {
    * @returns the trigger of the next step for the executor, or null if there is none or the step must wait
    */
   #advance(actor: LoadedActor): JobCause | null {
-    const { queue, attempts, complete } = this.#host;
+    const { queue, attempts, complete } = this.#deps;
     for (let job = actor.queue[0]; job !== undefined; job = actor.queue[0]) {
       if (followsTimer(job) && !this.#orderAroundTimer(job)) return null;
       if (job !== actor.queue[0]) continue;
@@ -338,7 +338,7 @@ export class StepScheduler {
       }
       const key = attempts.has(job) ? null : this.#findRepeatKey(job, cause as JobCause);
       // Record no attempt while the disk is full. The step cannot start, so a restart must not count as its crash.
-      if (key === null || this.#host.lacksSpace?.()) return cause as JobCause;
+      if (key === null || this.#deps.lacksSpace?.()) return cause as JobCause;
       attempts.begin(job, key);
       return null;
     }
@@ -352,7 +352,7 @@ export class StepScheduler {
    * @returns false if the actor must wait for the store
    */
   #orderAroundTimer(job: Job): boolean {
-    const { queue, outbox } = this.#host;
+    const { queue, outbox } = this.#deps;
     const { actor, cause } = job;
     const { name } = actor;
     const [timer] = parseDetails(actor.row!, name).timers ?? [];
@@ -373,7 +373,7 @@ export class StepScheduler {
       // because it could wait forever.
       const isStuck = outbox.isBlocked(name) && !this.#backPressure.holdsMessages(name);
       if (isStuck || !EVENT_CAUSES.includes(cause.type)) return true;
-      this.#host.freeTimerQuota(name);
+      this.#deps.freeTimerQuota(name);
       // The next job schedules the actor again. A synchronous store has queued it already.
       if (actor.queue.length > waiting.length) queue.schedule(actor);
       else actor.isScheduled = false;
@@ -387,7 +387,7 @@ export class StepScheduler {
 
   /** Resolves a job against the actor's current state. Returns a `result` too, unless the job needs the executor. */
   #resolveJob(job: Job): { readonly cause: JobCause | Edit; readonly result?: StepResult } {
-    const { types, outbox, wallMs } = this.#host;
+    const { types, outbox, wallMs } = this.#deps;
     const { actor, request } = job;
     const { name, row = null, index } = actor;
     const cause = this.#getCause(job);
@@ -413,7 +413,7 @@ export class StepScheduler {
     const finalCause = cause.type === 'expire' ? ({ type: 'remove' } as const) : cause;
     if (finalCause.type !== 'pause' && finalCause.type !== 'remove' && finalCause.type !== 'discard')
       return { cause: finalCause };
-    if (finalCause.type !== 'pause' && this.#host.reserveDeletion?.(name, finalCause.type) === false) {
+    if (finalCause.type !== 'pause' && this.#deps.reserveDeletion?.(name, finalCause.type) === false) {
       const text =
         `nothing was deleted: the disk or the memory of a member has no space to record this deletion for ${formatName(name)} now. ` +
         'Delete in parts, smaller actors or keys first; each part frees space within seconds. Or add disk space';
@@ -429,9 +429,9 @@ export class StepScheduler {
 
   /** Returns the key for counting the step's attempts, or null if the step cannot have ended a previous owner. */
   #findRepeatKey({ actor: { row = null }, isRepeat, fault }: Job, cause: JobCause): string | null {
-    if (!this.#host.executor.mayHaveEndedOwner) return null;
+    if (!this.#deps.executor.mayHaveEndedOwner) return null;
     if (cause.type === 'timer')
-      return (row?.dueMs as number) <= this.#host.takenOverMs() && !fault ? cause.key : null;
+      return (row?.dueMs as number) <= this.#deps.takenOverMs() && !fault ? cause.key : null;
     if (!isRepeat || fault !== null || !['active', 'absent'].includes(restingStateOf(row))) return null;
     if (cause.type === 'message') return cause.message.id;
     return cause.type === 'invocation' ? cause.from : null;
@@ -441,12 +441,12 @@ export class StepScheduler {
     const { actor } = job;
     const title = formatName(actor.name);
     const code = ERROR.temporarilyUnavailable;
-    if (this.#host.lacksSpace?.()) return refuse(code, `a disk is almost full, so ${title} takes no steps`);
+    if (this.#deps.lacksSpace?.()) return refuse(code, `a disk is almost full, so ${title} takes no steps`);
     if (this.#offenders.holdsBack(job)) {
       const text = `requests like this one to ${title} have repeatedly ended the executor, so they wait for other work; the node's log has the cause`;
       return refuse(code, text, BLOCKED);
     }
-    if (!this.#host.executor.isRunning || job.id <= this.#lostId)
+    if (!this.#deps.executor.isRunning || job.id <= this.#lostId)
       return refuse(
         code,
         `${title} did not run, because the executor had to restart; the node's log has the cause`,
@@ -456,7 +456,7 @@ export class StepScheduler {
       return refuse(code, `${title} is receiving events faster than it can process them; reduce the rate`, {
         isBusy: true,
       });
-    if (this.#batch !== null && this.#host.wallMs() - this.#batchBeganMs >= BLOCKED_MS)
+    if (this.#batch !== null && this.#deps.wallMs() - this.#batchBeganMs >= BLOCKED_MS)
       return refuse(
         code,
         `${title} did not run, because synchronous code blocks the executor; retry the request`,
@@ -466,7 +466,7 @@ export class StepScheduler {
 
   /** Periodically handles jobs that have waited long: rejects late requests, and lets pauses and deletions go first. */
   #sweep(): void {
-    const { queue, executor, wallMs, wake } = this.#host;
+    const { queue, executor, wallMs, wake } = this.#deps;
     const nowMs = wallMs();
     const sweptId = this.#sweptId;
     const isOld = ({ id }: Job) => id <= sweptId;
@@ -491,7 +491,7 @@ export class StepScheduler {
   #freeQuotasIfBlocked(actor: LoadedActor): void {
     const receiver = actor.queue[0] && this.#backPressure.findBlocker(actor.queue[0]);
     if (receiver === undefined) return;
-    this.#host.freeTimerQuota(actor.name);
+    this.#deps.freeTimerQuota(actor.name);
     this.#removeJobs(actor, ({ cause }) => (cause.type === 'message' ? HELD : null));
     this.#backPressure.holdMessage(actor.name, receiver);
   }
@@ -504,14 +504,14 @@ export class StepScheduler {
       if (writesOf(result).row === undefined) continue;
       this.#abandonSequence(actor);
       actor.queue.splice(actor.queue.indexOf(job), 1);
-      this.#host.complete(job, cause, result);
+      this.#deps.complete(job, cause, result);
       return this.#dropEvents(actor);
     }
   }
 
   /** Drops the waiting events of an actor's invocations. It skips `complete`, because there can be 100,000 of them. */
   #dropEvents(actor: LoadedActor): void {
-    const { queue, attempts, executor } = this.#host;
+    const { queue, attempts, executor } = this.#deps;
     const jobs = actor.queue;
     const eventIds: number[] = [];
     actor.queue = jobs.filter(({ cause }) => cause.type !== 'invocation');
@@ -544,8 +544,8 @@ export class StepScheduler {
     if (running === undefined) return;
     running.jobs = [];
     actor.running = 0;
-    this.#host.queue.endSequence(actor, running.flow);
-    this.#host.queue.schedule(actor);
+    this.#deps.queue.endSequence(actor, running.flow);
+    this.#deps.queue.schedule(actor);
   }
 
   /** Removes and completes each waiting job for which `resultOf` returns a result, wherever it is in the queue. */
@@ -555,7 +555,7 @@ export class StepScheduler {
       const result = resultOf(job, position - removed.size);
       if (result === null) continue;
       removed.add(job);
-      this.#host.complete(job, this.#getCause(job), result);
+      this.#deps.complete(job, this.#getCause(job), result);
     }
     if (removed.size > 0) actor.queue = actor.queue.filter((job) => !removed.has(job));
   }

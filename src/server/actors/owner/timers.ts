@@ -1,7 +1,7 @@
 import { invariant } from '../../../../machines/assert.ts';
 import { splitName } from '../model/record.ts';
 import { FairQueue, type Flow } from './fair-queue.ts';
-import type { OwnerHost } from './ports.ts';
+import type { OwnerDependencies } from './ports.ts';
 import type { JobQueue } from './queue.ts';
 import type { ActorStore } from './store.ts';
 
@@ -14,7 +14,7 @@ const DUE_ACTOR_LIMIT = { perPoll: 1000, waiting: 100_000, loadedPerType: 1000 }
 /** Polls the store for actors with due timers, and queues a job for each. A single process timer serves all actors. */
 export class TimerPoller {
   readonly #store: ActorStore;
-  readonly #host: OwnerHost;
+  readonly #deps: OwnerDependencies;
   readonly #queue: JobQueue;
   /** The wall-clock time of the next scheduled poll, or Infinity if none is scheduled. */
   #nextPollMs = Number.POSITIVE_INFINITY;
@@ -26,16 +26,16 @@ export class TimerPoller {
   /** The actors with an unfinished job. A busy actor is reported after each step, and must not use up the quota. */
   readonly #loaded = new Set<string>();
 
-  constructor(store: ActorStore, host: OwnerHost, queue: JobQueue) {
+  constructor(store: ActorStore, deps: OwnerDependencies, queue: JobQueue) {
     this.#store = store;
-    this.#host = host;
+    this.#deps = deps;
     this.#queue = queue;
   }
 
   /** Schedules a poll at the wall-clock time `dueMs`, unless an earlier poll is already scheduled. */
   pollAt(dueMs: number): void {
     if (dueMs >= this.#nextPollMs) return;
-    const { timers, wallMs } = this.#host;
+    const { timers, wallMs } = this.#deps;
     this.#nextPollMs = dueMs;
     if (this.#isPolling) return;
     timers.set(POLL_TIMER, Math.max(1, Math.min(MAX_WAIT_MS, dueMs - wallMs())), () => this.#poll());
@@ -57,7 +57,7 @@ export class TimerPoller {
   }
 
   stop(): void {
-    this.#host.timers.clear(POLL_TIMER);
+    this.#deps.timers.clear(POLL_TIMER);
   }
 
   #submitWaiting(): void {
@@ -74,9 +74,9 @@ export class TimerPoller {
 
   #poll(): void {
     invariant(!this.#isPolling, 'only one poll runs at a time');
-    const nowMs = this.#host.wallMs();
+    const nowMs = this.#deps.wallMs();
     this.#nextPollMs = Number.POSITIVE_INFINITY;
-    if (this.#host.lacksSpace?.() || this.#due.size >= DUE_ACTOR_LIMIT.waiting)
+    if (this.#deps.lacksSpace?.() || this.#due.size >= DUE_ACTOR_LIMIT.waiting)
       return this.pollAt(nowMs + MAX_WAIT_MS);
     this.#isPolling = true;
     this.#store.dueTimers(nowMs, DUE_ACTOR_LIMIT.perPoll, (names, nextMs) => {

@@ -9,7 +9,7 @@ import {
   PAGE_CHARACTERS,
 } from '../../actors/actor-service.ts';
 import { nameOf } from '../../actors/model/record.ts';
-import type { OwnerHost } from '../../actors/owner/ports.ts';
+import type { OwnerDependencies } from '../../actors/owner/ports.ts';
 import {
   ABSENT,
   buildDeployError,
@@ -42,7 +42,7 @@ type Reads = Pick<
   ActorService,
   'read' | 'readRow' | 'history' | 'list' | 'counts' | 'messages' | 'hasElsewhere' | 'findDeletion'
 >;
-type ReadHost = Pick<OwnerHost, 'types' | 'executor' | 'hasOtherCode'>;
+type ReadHost = Pick<OwnerDependencies, 'types' | 'executor' | 'hasOtherCode'>;
 /**
  * A row returned by the SQL function `read_actors`. If the actor does not exist, the columns of `actor_rows` are null.
  */

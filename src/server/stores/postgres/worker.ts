@@ -15,7 +15,7 @@ import { ChartActor, emit, listen } from '../../../runtime/chart-actor.ts';
 import { createStepper } from '../../../runtime/step.ts';
 import { counted } from '../../../util/format.ts';
 import { Owner } from '../../actors/owner/owner.ts';
-import type { EmittedProgress, OwnerHost } from '../../actors/owner/ports.ts';
+import type { EmittedProgress, OwnerDependencies } from '../../actors/owner/ports.ts';
 import type { StopTimeout } from '../../actors/owner/wind-down.ts';
 import { unavailable } from '../../util/http-error.ts';
 import { TransferSize } from '../../util/transfer-size.ts';
@@ -58,7 +58,10 @@ export type Topology = {
   readonly owners: readonly (string | null)[];
 };
 
-export type WorkerOptions = Pick<OwnerHost, 'types' | 'executor' | 'maxPromises' | 'measure' | 'notify'> & {
+export type WorkerOptions = Pick<
+  OwnerDependencies,
+  'types' | 'executor' | 'maxPromises' | 'measure' | 'notify'
+> & {
   /** The maximum time to wait for running promises before their partitions move to another worker. */
   readonly stopTimeoutMs: number;
   /**

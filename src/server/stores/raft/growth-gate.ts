@@ -52,7 +52,7 @@ function countChangedPages(op: ClientOperation): number {
   return puts.length + puts.filter(({ lease }) => lease !== null).length;
 }
 
-type GrowthGateHost = {
+type GrowthGateDependencies = {
   readonly keys: Pick<KeyStore, 'changedBytes' | 'flushedBytes'>;
   readonly timers: Timers;
   nowMs(): number;
@@ -72,7 +72,7 @@ type GrowthGateHost = {
  * needed only because others lag or have not reported yet, requests wait, and then fail as unavailable.
  */
 export class GrowthGate {
-  readonly #host: GrowthGateHost;
+  readonly #deps: GrowthGateDependencies;
   readonly #waiting: Waiting[] = [];
   #waitingBytes = 0;
   #openBytes = 0;
@@ -82,8 +82,8 @@ export class GrowthGate {
   #appliedBytes = 0;
   #checkpointing: Snapshots['checkpointing'] = null;
 
-  constructor(host: GrowthGateHost) {
-    this.#host = host;
+  constructor(deps: GrowthGateDependencies) {
+    this.#deps = deps;
   }
 
   /** Queues a request that adds data. Calls `run` in FIFO order if there is space, or else `done` with an error. */
@@ -93,20 +93,20 @@ export class GrowthGate {
       return done(refuse('too many requests are waiting for disk space; try again later'));
     this.#waitingBytes += counted;
     const pageBytes = KEY_PAGE_BYTES * countChangedPages(op);
-    this.#waiting.push({ sinceMs: this.#host.nowMs(), bytes: counted, pageBytes, run, done });
+    this.#waiting.push({ sinceMs: this.#deps.nowMs(), bytes: counted, pageBytes, run, done });
     if (this.#waiting.length === 1) this.advance();
   }
 
   /** Whether actor steps must wait for disk space. Steps from timers, invocations and messages bypass `admit`. */
   get lacksSpace(): boolean {
-    const disk = this.#host.findLimitingDisk()?.disk;
+    const disk = this.#deps.findLimitingDisk()?.disk;
     if (disk === undefined) return false;
-    const isCheckpointing = this.#host.snapshots().checkpointing !== null;
+    const isCheckpointing = this.#deps.snapshots().checkpointing !== null;
     return disk.isFull || (isCheckpointing && AMPLIFICATION * this.#unwrittenBytes > disk.headroomBytes);
   }
 
   countApplied(bytes: number): void {
-    const { checkpointing, appliedBytes } = this.#host.snapshots();
+    const { checkpointing, appliedBytes } = this.#deps.snapshots();
     if (checkpointing !== this.#checkpointing)
       this.#checkpointingBytes = this.#appliedBytes + bytes - appliedBytes;
     this.#checkpointing = checkpointing;
@@ -117,7 +117,7 @@ export class GrowthGate {
   advance(): void {
     for (let next = this.#waiting[0]; next !== undefined; next = this.#waiting[0]) {
       const decision = this.#decide(next);
-      if (decision === 'wait') return this.#host.timers.set('growth', POLL_MS, () => this.advance());
+      if (decision === 'wait') return this.#deps.timers.set('growth', POLL_MS, () => this.advance());
       this.#waiting.shift();
       this.#waitingBytes -= next.bytes;
       if (decision === 'run') this.#run(next);
@@ -126,11 +126,11 @@ export class GrowthGate {
   }
 
   #decide({ sinceMs, bytes, pageBytes }: Waiting): 'run' | 'wait' | StoreResponse {
-    const limiting = this.#host.findLimitingDisk();
+    const limiting = this.#deps.findLimitingDisk();
     if (limiting === null) return 'run';
     const { id, disk } = limiting;
-    if (disk.isFull && this.#host.isClusterFull()) return refuse(describeFullDisk(id, disk), 'diskFull');
-    if (this.#host.nowMs() - sinceMs >= MAX_WAIT_MS) return refuse(describeTimeout(limiting));
+    if (disk.isFull && this.#deps.isClusterFull()) return refuse(describeFullDisk(id, disk), 'diskFull');
+    if (this.#deps.nowMs() - sinceMs >= MAX_WAIT_MS) return refuse(describeTimeout(limiting));
     return disk.isFull || this.#mustWait(bytes + pageBytes, disk.headroomBytes) ? 'wait' : 'run';
   }
 
@@ -143,14 +143,14 @@ export class GrowthGate {
   }
 
   #mustWait(bytes: number, headroomBytes: number): boolean {
-    if (this.#openBytes === 0 && this.#host.snapshots().checkpointing === null) return false;
+    if (this.#openBytes === 0 && this.#deps.snapshots().checkpointing === null) return false;
     return AMPLIFICATION * (bytes + this.#openBytes + this.#unwrittenBytes) > headroomBytes;
   }
 
   /** The size of the applied log entries that no durable checkpoint covers yet, and of the pages that they have changed. */
   get #unwrittenBytes(): number {
-    const { checkpointing, appliedBytes } = this.#host.snapshots();
-    const { changedBytes, flushedBytes } = this.#host.keys;
+    const { checkpointing, appliedBytes } = this.#deps.snapshots();
+    const { changedBytes, flushedBytes } = this.#deps.keys;
     return (
       appliedBytes + changedBytes + (checkpointing === null ? 0 : this.#checkpointingBytes + flushedBytes)
     );

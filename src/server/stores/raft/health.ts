@@ -114,7 +114,7 @@ const DELETION_MARGIN = 8;
 /** What a node that can take no checkpoint holds at most, in multiples of its heap limit. */
 const MAX_UNSAVED = { deletions: 2, log: 1 / 32 } as const;
 
-export type HealthHost = {
+export type HealthDependencies = {
   readonly id: string;
   readonly replica: ServedReplica;
   readonly transport: PeerTransport;
@@ -131,7 +131,7 @@ export type HealthHost = {
  * as Raft. Raft itself does not use the reports. The limits in them count by majority, like votes.
  */
 export class HealthMonitor {
-  readonly #host: HealthHost;
+  readonly #deps: HealthDependencies;
   readonly #meter = new LagMeter();
   readonly #reports = new Map<string, { readonly report: Report; readonly heardMs: number }>();
   /** The followers whose catch-up has been logged, with the time of the last line and whether it said "too slow". */
@@ -153,13 +153,13 @@ export class HealthMonitor {
   #hasLoggedLackOfSpace = false;
   #reportedHeadroomBytes = 0;
 
-  constructor(host: HealthHost) {
-    this.#host = host;
+  constructor(deps: HealthDependencies) {
+    this.#deps = deps;
   }
 
   /** Measures this node's health, sends the report to the other members, and logs the progress of lagging followers. */
   tick(): void {
-    const { replica, nowMs } = this.#host;
+    const { replica, nowMs } = this.#deps;
     const { context } = replica.raft.snapshot;
     const reachable = context.peers.filter((peer) => this.#reportOf(peer) !== null);
     this.#followers = this.#meter.measure(
@@ -168,7 +168,7 @@ export class HealthMonitor {
       (to) => replica.snapshotProgressOf(to),
       nowMs(),
     );
-    this.#host.disk?.tick();
+    this.#deps.disk?.tick();
     this.#deletionLimit = undefined;
     this.#checkProgress();
     this.#lagging = this.#members().filter(
@@ -183,11 +183,11 @@ export class HealthMonitor {
   /** True if the cluster commits entries and this node applies none, as when its disk hangs. */
   get isStalled(): boolean {
     const { index, ticks } = this.#standstill;
-    return ticks >= STALL_TICKS && index === this.#host.replica.state.appliedIndex;
+    return ticks >= STALL_TICKS && index === this.#deps.replica.state.appliedIndex;
   }
 
   #checkProgress(): void {
-    const { id, replica, notify } = this.#host;
+    const { id, replica, notify } = this.#deps;
     const { commitIndex, peers } = replica.raft.snapshot.context;
     const index = replica.state.appliedIndex;
     const isBehind =
@@ -199,7 +199,7 @@ export class HealthMonitor {
 
   /** True if this node has applied deletions that its disk cannot record, as when it was down while they were accepted. */
   get lacksSpaceForDeletions(): boolean {
-    const { disk, replica } = this.#host;
+    const { disk, replica } = this.#deps;
     // Keys that are deleted before the first checkpoint never reach the database.
     if (disk === null || replica.raft.snapshot.context.snapshots.checkpoint === null) return false;
     return (
@@ -208,7 +208,7 @@ export class HealthMonitor {
   }
 
   #logLackOfSpace(): void {
-    const { id, notify } = this.#host;
+    const { id, notify } = this.#deps;
     const lacksSpace = this.lacksSpaceForDeletions;
     if (lacksSpace && !this.#hasLoggedLackOfSpace)
       notify({ kind: 'disk full', text: describeLackOfSpace(id) });
@@ -225,7 +225,7 @@ export class HealthMonitor {
    * now. A purge leaves half of a member's limit to the deletions of clients. The member takes a checkpoint beyond that.
    */
   get isPurgeDue(): boolean {
-    const { id: self, replica, heapBytes } = this.#host;
+    const { id: self, replica, heapBytes } = this.#deps;
     const { unpurgedBytes, deletedBytes } = replica.stateMachine.keys;
     let isNeeded = false;
     for (const id of [self, ...replica.raft.snapshot.context.peers]) {
@@ -242,8 +242,8 @@ export class HealthMonitor {
 
   /** Returns the fullest disk of the majority that has the most space; null if no member has a disk. */
   findLimitingDisk(): MemberDisk | null {
-    const own = this.#host.disk?.use;
-    const { membership } = this.#host.replica.raft.snapshot.context;
+    const own = this.#deps.disk?.use;
+    const { membership } = this.#deps.replica.raft.snapshot.context;
     const known = this.#limitingDisk;
     if (known !== null && known.own === own && known.membership === membership) return known.result;
     this.#limitingDisk = { own, membership, result: this.#chooseLimitingDisk(own) };
@@ -253,7 +253,7 @@ export class HealthMonitor {
   #chooseLimitingDisk(own: DiskUse | undefined): MemberDisk | null {
     const id = this.#findQuorumLimit(own?.headroomBytes, (report) => report.disk?.roomBytes)?.id;
     if (id === undefined) return null;
-    if (id === this.#host.id) return { id, disk: own! };
+    if (id === this.#deps.id) return { id, disk: own! };
     return { id, disk: decodeDiskUse(this.#reports.get(id)?.report.disk as DiskReport) };
   }
 
@@ -262,7 +262,7 @@ export class HealthMonitor {
    * space, so it delays writes, but does not make the cluster full.
    */
   get isClusterFull(): boolean {
-    const { id: self, replica, disk } = this.#host;
+    const { id: self, replica, disk } = this.#deps;
     const isFull = (id: string) => (id === self ? disk?.use : this.#reportOf(id)?.disk)?.isFull === true;
     const { membership } = replica.raft.snapshot.context;
     return membership.voters.length > 0 && !isQuorum(membership, (id) => !isFull(id));
@@ -273,7 +273,7 @@ export class HealthMonitor {
    * report one, as just after a start, that is this node's own.
    */
   #findQuorumLimit(own: number | undefined, select: (report: Report) => number | undefined) {
-    const { id: self, replica } = this.#host;
+    const { id: self, replica } = this.#deps;
     const { membership, peers } = replica.raft.snapshot.context;
     const limits = new Map([[self, own]]);
     for (const peer of peers) {
@@ -292,7 +292,7 @@ export class HealthMonitor {
 
   /** It changes only with a tick, so that it never combines a new checkpoint with the free space before that. */
   #ownDeletionLimit(): number | undefined {
-    const { disk, replica, heapBytes } = this.#host;
+    const { disk, replica, heapBytes } = this.#deps;
     if (disk !== null)
       this.#deletionLimit ??=
         replica.stateMachine.keys.deletedBytes.savedBytes + limitDeletions(disk.use, heapBytes);
@@ -307,14 +307,14 @@ export class HealthMonitor {
   /** Counts the size of applied log entries. If they have used much of the headroom, the other members are told at once. */
   countApplied(bytes: number): void {
     this.#meter.countWritten(bytes);
-    this.#host.disk?.countWritten(bytes);
+    this.#deps.disk?.countWritten(bytes);
     this.#reportChangedHeadroom();
     this.#haltIfChangesFillHeap();
   }
 
   /** Only a checkpoint frees their memory. A node that waited for space instead could still be elected. */
   #haltIfChangesFillHeap(): void {
-    const { id, replica, heapBytes } = this.#host;
+    const { id, replica, heapBytes } = this.#deps;
     const fits =
       replica.stateMachine.keys.deletedBytes.unsavedBytes <= MAX_UNSAVED.deletions * heapBytes &&
       replica.unsavedBytes <= MAX_UNSAVED.log * heapBytes;
@@ -324,12 +324,12 @@ export class HealthMonitor {
 
   /** The latest measurement of this node's disk; undefined without a data directory. */
   get ownDisk(): DiskUse | undefined {
-    return this.#host.disk?.use;
+    return this.#deps.disk?.use;
   }
 
   /** Measures this node's disk now; undefined without a data directory. */
   measureDisk(): DiskUse | undefined {
-    this.#host.disk?.measure();
+    this.#deps.disk?.measure();
     this.#reportChangedHeadroom();
     return this.ownDisk;
   }
@@ -361,12 +361,12 @@ export class HealthMonitor {
   }
 
   #takeReport(text: string, from: string): void {
-    const { replica, transport } = this.#host;
+    const { replica, transport } = this.#deps;
     if (text === NOT_A_MEMBER) return replica.readGate.markRemoved();
     const message = v.safeParse(MESSAGE, parseJson(text));
     if (!message.success) return;
     const { report } = message.output;
-    this.#reports.set(from, { report, heardMs: this.#host.nowMs() });
+    this.#reports.set(from, { report, heardMs: this.#deps.nowMs() });
     this.#limitingDisk = null;
     const { leader, peers } = replica.raft.snapshot.context;
     const knowsMembers = leader !== null && replica.readGate.obstacle === null;
@@ -374,7 +374,7 @@ export class HealthMonitor {
   }
 
   describe(): ClusterHealth {
-    const { id, replica } = this.#host;
+    const { id, replica } = this.#deps;
     const { leader, term } = replica.raft.snapshot.context;
     const members = this.#members();
     const warnings = members.flatMap((member) => this.#warningsOf(member));
@@ -384,7 +384,7 @@ export class HealthMonitor {
   }
 
   #members(): readonly MemberHealth[] {
-    const { id: self, replica } = this.#host;
+    const { id: self, replica } = this.#deps;
     const { leader, membership, peers } = replica.raft.snapshot.context;
     // A slow link also delays heartbeats, so a follower may know no leader. The leader's last report still holds then.
     const reporters = leader === null ? peers : [leader];
@@ -415,23 +415,23 @@ export class HealthMonitor {
     if (catchUp !== null) warnings.push(describeCatchUp(id, lagEntries ?? 0, catchUp));
     if (this.#reportOf(id)?.isStalled && !catchUp?.snapshot) warnings.push(describeStall(id));
     if (this.#reportOf(id)?.isRecovering) warnings.push(`${id} does not vote until it has the whole log`);
-    if (differs(this.scrubOf(id), this.#host.scrubber.latest))
+    if (differs(this.scrubOf(id), this.#deps.scrubber.latest))
       warnings.push(
-        `${id} and ${this.#host.id} have different data; back up both, and restart the wrong one with an empty directory`,
+        `${id} and ${this.#deps.id} have different data; back up both, and restart the wrong one with an empty directory`,
       );
     if (version !== this.#version)
-      warnings.push(`${id} runs version ${version}, and ${this.#host.id} runs ${this.#version}`);
+      warnings.push(`${id} runs version ${version}, and ${this.#deps.id} runs ${this.#version}`);
     return warnings;
   }
 
   #reportOf(node: string): Report | null {
-    if (node === this.#host.id) return this.#ownReport();
+    if (node === this.#deps.id) return this.#ownReport();
     const heard = this.#reports.get(node);
-    return heard !== undefined && this.#host.nowMs() - heard.heardMs < STALE_MS ? heard.report : null;
+    return heard !== undefined && this.#deps.nowMs() - heard.heardMs < STALE_MS ? heard.report : null;
   }
 
   #ownReport(): Report {
-    const { raft, state } = this.#host.replica;
+    const { raft, state } = this.#deps.replica;
     return {
       version: this.#version,
       etcdUrl: this.#etcdUrl,
@@ -440,16 +440,16 @@ export class HealthMonitor {
       isRecovering: isRecovering(raft.snapshot.context),
       isStalled: this.isStalled,
       lacksRoomForDeletions: this.lacksSpaceForDeletions,
-      audit: this.#host.scrubber.latest,
+      audit: this.#deps.scrubber.latest,
       deletionLimit: this.#ownDeletionLimit(),
-      disk: this.#host.disk && encodeDiskUse(this.#host.disk.use),
+      disk: this.#deps.disk && encodeDiskUse(this.#deps.disk.use),
       followers: this.#followers,
     };
   }
 
   /** Reports to the connected members now. After an election, clients of a new cluster soon ask for its members. */
   sendReport(): void {
-    const { transport, replica } = this.#host;
+    const { transport, replica } = this.#deps;
     const { peers } = replica.raft.snapshot.context;
     const text = JSON.stringify({ report: this.#ownReport() });
     this.#reportedHeadroomBytes = this.ownDisk?.headroomBytes ?? 0;
@@ -459,9 +459,9 @@ export class HealthMonitor {
 
   /** Logs the progress of lagging followers. The leader logs all of them, and a follower only itself. */
   #logCatchUps(): void {
-    const { id: self, replica, notify } = this.#host;
+    const { id: self, replica, notify } = this.#deps;
     const leads = replica.raft.snapshot.context.leader === self;
-    const nowMs = this.#host.nowMs();
+    const nowMs = this.#deps.nowMs();
     for (const { id, isReachable, lagEntries, catchUp } of this.#members()) {
       if (lagEntries === null || !isReachable || !(leads || id === self)) continue;
       const logged = this.#logged.get(id);

@@ -26,7 +26,7 @@ import { TransientMap } from '../../../util/transient-map.ts';
 import type { Notice } from '../../../wire/notice.ts';
 import type { StoreResponse } from '../../actors/actor-service.ts';
 import type { ActorTypes } from '../../actors/model/actor-types.ts';
-import { type OwnerHost, STOP_TIMEOUT_MS } from '../../actors/owner/ports.ts';
+import { type OwnerDependencies, STOP_TIMEOUT_MS } from '../../actors/owner/ports.ts';
 import { unavailable } from '../../util/http-error.ts';
 import { toReply } from '../../wire/actor-messages.ts';
 import type { ClientOperation, ClientOutcome } from '../../wire/operations.ts';
@@ -44,11 +44,11 @@ import { type ServedReplica, ServedState, type ServedStateOptions } from './stat
 import { StepDown } from './step-down.ts';
 
 /**
- * The dependencies that the host injects into a `ClusterNode`: the replica's clocks, timers and network, plus what is
+ * The dependencies of a `ClusterNode`: the replica's clocks, timers and network, plus what is
  * needed to run actors.
  */
 export type ClusterPorts = Omit<Ports, 'disk'> &
-  Pick<OwnerHost, 'executor' | 'maxPromises' | 'measure' | 'publishProgress'> & {
+  Pick<OwnerDependencies, 'executor' | 'maxPromises' | 'measure' | 'publishProgress'> & {
     /** Calls `run` after all input that has already arrived has been passed to the node. */
     defer(run: () => void): void;
   };
@@ -105,7 +105,7 @@ export class ClusterNode implements NodeCore {
   readonly id: string;
   readonly replica: ServedReplica;
   readonly actors: NodeActors;
-  readonly executor: OwnerHost['executor'];
+  readonly executor: OwnerDependencies['executor'];
   readonly keys: KeyStore;
   /** Emits the responses to the requests passed to `submit`. */
   readonly responses = new Subject<readonly ClientResponse[]>();
@@ -174,7 +174,7 @@ export class ClusterNode implements NodeCore {
     const hasActors = types.names.length > 0;
     const agrees = (node: string) => node === id || this.#skew.agreesWith(node);
     const hasTrustedClock = () => !hasActors || isQuorum(replica.raft.snapshot.context.membership, agrees);
-    const host = {
+    const deps = {
       ...ports,
       types,
       notify,
@@ -188,7 +188,7 @@ export class ClusterNode implements NodeCore {
       wake: () => this.#endTurnSoon(),
     };
     const nonce = (options.epochNonce ?? options.nonce ?? options.seed).toString(36).padStart(7, '0');
-    this.#durable = new RaftActors(id, replica, streams, host, nonce);
+    this.#durable = new RaftActors(id, replica, streams, deps, nonce);
     this.#stepDown = new StepDown({
       id,
       notify,

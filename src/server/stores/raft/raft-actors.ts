@@ -11,7 +11,7 @@ import { advance, SLICE_BUDGET, type Sliced } from '../../../util/sliced.ts';
 import { TransientMap } from '../../../util/transient-map.ts';
 import { nameOf, splitName } from '../../actors/model/record.ts';
 import { Owner } from '../../actors/owner/owner.ts';
-import { type Backlog, MAX_SKEW_MS, type OwnerHost } from '../../actors/owner/ports.ts';
+import { type Backlog, MAX_SKEW_MS, type OwnerDependencies } from '../../actors/owner/ports.ts';
 import {
   ABSENT,
   buildReadOutcome,
@@ -49,7 +49,7 @@ const MAX_EARLY = 20_000;
  */
 const REBUILT_SHARE = 1 / 32;
 
-type RaftHost = OwnerHost & {
+type RaftActorsDependencies = OwnerDependencies & {
   /** Monotonic time in milliseconds. */
   nowMs(): number;
   /** Whether a majority of the voters, counting this node, has about the same wall-clock time as this node. */
@@ -90,7 +90,7 @@ export class RaftActors implements ActorHooks {
   /** Emits each committed actor write with its log index, on followers as well as on the leader. */
   readonly commits = new Subject<{ readonly change: AppliedChange; readonly index: number }>();
   readonly #replica: ServedReplica;
-  readonly #host: RaftHost;
+  readonly #deps: RaftActorsDependencies;
   readonly #nonce: string;
   /** The term in which this node is currently the leader, or null if it is not the leader. */
   #ledTerm: number | null = null;
@@ -108,9 +108,15 @@ export class RaftActors implements ActorHooks {
   #inheritedIndex = 0;
 
   /** @param nonce a random string that differs each time the node starts */
-  constructor(id: string, replica: ServedReplica, streams: NodeStreams, host: RaftHost, nonce: string) {
+  constructor(
+    id: string,
+    replica: ServedReplica,
+    streams: NodeStreams,
+    deps: RaftActorsDependencies,
+    nonce: string,
+  ) {
     this.#replica = replica;
-    this.#host = host;
+    this.#deps = deps;
     this.#nonce = nonce;
     replica.stateMachine.actorHooks = this;
     listen(streams.leaderChanges, ({ leader, term }) => this.#lead(leader === id ? term : null));
@@ -118,7 +124,7 @@ export class RaftActors implements ActorHooks {
     listen(streams.applied, () => this.#reportResults());
     listen(replica.calls, ({ term, requests }) => {
       if (term !== this.#ledTerm) return;
-      const endMs = host.nowMs() + replica.requests.deadlineMs;
+      const endMs = deps.nowMs() + replica.requests.deadlineMs;
       const timed = requests.map((request) => ({ request, deadlineMs: endMs - request.ageMs }));
       if (this.#ownership !== null && this.#takeover === null) this.#submit(this.#ownership, timed);
       else if (this.#early.length < MAX_EARLY) this.#early.push(...timed);
@@ -140,7 +146,7 @@ export class RaftActors implements ActorHooks {
   /** Why this node runs no actors although it is the leader; otherwise null. */
   get obstacle(): string | null {
     if (this.#ledTerm === null) return null;
-    if (this.#host.hasTrustedClock()) return this.#host.executor.problem;
+    if (this.#deps.hasTrustedClock()) return this.#deps.executor.problem;
     return `no majority of the voters has a clock within ${MAX_SKEW_MS} ms of this node's; synchronize the clocks`;
   }
 
@@ -151,7 +157,7 @@ export class RaftActors implements ActorHooks {
   work(): void {
     this.#reportResults();
     if (this.#ledTerm === null) return;
-    if (!this.#host.hasTrustedClock()) return this.#interrupt();
+    if (!this.#deps.hasTrustedClock()) return this.#interrupt();
     const { appliedTerm, appliedIndex } = this.#replica.state;
     const { isRestoring } = this.#replica.stateMachine;
     if (appliedIndex < this.#inheritedIndex) return;
@@ -163,7 +169,7 @@ export class RaftActors implements ActorHooks {
     ownership.owner.work();
     if (ownership.unappended.length === 0) return;
     if (this.#replica.append(ownership.term, ownership.unappended)) ownership.unappended = [];
-    else this.#host.timers.set('actor commits', 20, this.#host.wake);
+    else this.#deps.timers.set('actor commits', 20, this.#deps.wake);
   }
 
   /** Lets the promises run out before a shutdown. Returns true while it must wait for any. */
@@ -188,7 +194,7 @@ export class RaftActors implements ActorHooks {
    * terms, so it can start running the actors.
    */
   onTerm(term: number): void {
-    if (term === this.#ledTerm) this.#host.wake();
+    if (term === this.#ledTerm) this.#deps.wake();
   }
 
   /**
@@ -228,13 +234,13 @@ export class RaftActors implements ActorHooks {
     this.#search(({ index, stored, absent }) => {
       const respond = (outcome: Outcome) => {
         this.#results.push({ ...result, index, outcome });
-        this.#host.wake();
+        this.#deps.wake();
       };
       if (stored === null) return respond(absent);
-      showActor(this.#host, name, stored.row, (shown) => {
+      showActor(this.#deps, name, stored.row, (shown) => {
         if ('fault' in shown) this.#ownership?.owner.reportUnreadable(name, shown.fault as string);
         respond(
-          'code' in shown ? shown : { ...absent, ...buildReadOutcome(shown, stored, this.#host.wallMs()) },
+          'code' in shown ? shown : { ...absent, ...buildReadOutcome(shown, stored, this.#deps.wallMs()) },
         );
       });
     }, find);
@@ -249,8 +255,8 @@ export class RaftActors implements ActorHooks {
     const name = nameOf(actor, id);
     const stored = this.#replica.stateMachine.actorTables.get(name);
     if (stored === null) return this.#addDeadLetters(name, ABSENT);
-    const shown = showAsStored(this.#host.types, name, stored.row);
-    return shown && this.#addDeadLetters(name, buildReadOutcome(shown, stored, this.#host.wallMs()));
+    const shown = showAsStored(this.#deps.types, name, stored.row);
+    return shown && this.#addDeadLetters(name, buildReadOutcome(shown, stored, this.#deps.wallMs()));
   }
 
   #addDeadLetters(to: string, outcome: Outcome): Outcome | null {
@@ -283,14 +289,14 @@ export class RaftActors implements ActorHooks {
     this.#ownership?.owner.close();
     this.#ownership = null;
     this.#takeover = null;
-    this.#host.wake();
+    this.#deps.wake();
   }
 
   #continueTakeover(): void {
     const takeover = this.#takeover;
     if (takeover === null) return;
     if (unlessCorrupt(() => advance(takeover, SLICE_BUDGET))?.done) this.#takeover = null;
-    else this.#host.wake();
+    else this.#deps.wake();
   }
 
   *#takeOver(term: number): Sliced {
@@ -299,7 +305,7 @@ export class RaftActors implements ActorHooks {
     const mailboxes = yield* actorTables.outbox.listMailboxes();
     const timers = new DueTimers<string>();
     const { store, report } = this.#createStore(term, timers);
-    const owner = new Owner(store, this.#host);
+    const owner = new Owner(store, this.#deps);
     const ownership: Ownership = {
       term,
       owner,
@@ -319,7 +325,7 @@ export class RaftActors implements ActorHooks {
   }
 
   #submit({ owner, requests }: Ownership, timed: readonly TimedRequest[]): void {
-    const toWallMs = this.#host.wallMs() - this.#host.nowMs();
+    const toWallMs = this.#deps.wallMs() - this.#deps.nowMs();
     for (const { request, deadlineMs } of timed) {
       const { origin, number } = request;
       const op = request.op as ActorOperation;

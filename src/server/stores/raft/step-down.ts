@@ -1,7 +1,7 @@
 import type { Notice } from '../../../wire/notice.ts';
 import type { NodeStatus } from './served-node.ts';
 
-type StepDownHost = {
+type StepDownDependencies = {
   readonly id: string;
   nowMs(): number;
   status(): NodeStatus;
@@ -16,13 +16,13 @@ const RETRY_MS = 5000;
 
 /** Transfers the leadership away from a node that cannot run actors. */
 export class StepDown {
-  readonly #host: StepDownHost;
+  readonly #deps: StepDownDependencies;
   #sinceMs: number | null = null;
   #retryMs = Number.NEGATIVE_INFINITY;
   #attempts = 0;
 
-  constructor(host: StepDownHost) {
-    this.#host = host;
+  constructor(deps: StepDownDependencies) {
+    this.#deps = deps;
   }
 
   /** @param obstacle why this leader cannot run actors; null if it can, or if this node is not the leader */
@@ -31,7 +31,7 @@ export class StepDown {
       this.#sinceMs = null;
       return;
     }
-    const { id, nowMs, status, transferTo, notify } = this.#host;
+    const { id, nowMs, status, transferTo, notify } = this.#deps;
     this.#sinceMs ??= nowMs();
     if (nowMs() < Math.max(this.#sinceMs + PATIENCE_MS, this.#retryMs)) return;
     this.#retryMs = nowMs() + RETRY_MS;

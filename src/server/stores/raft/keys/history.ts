@@ -61,7 +61,7 @@ export type LinkedChange = {
 };
 
 /** What the history needs of its store. */
-type HistoryHost = {
+type HistoryDependencies = {
   /** Returns the current item of a key. */
   findKey(key: Bytes): KeyItem | undefined;
   releaseValue(id: ValueId, bytes: number): void;
@@ -91,7 +91,7 @@ export class KeyHistory {
   readonly #items: StateItems;
   readonly #limitBytes: number;
   readonly #blocks: HistoryBlock[] = [];
-  readonly #host: HistoryHost;
+  readonly #deps: HistoryDependencies;
   /** The latest change of each key that has one. */
   readonly #latestByKey = new Map<Bytes, LinkedChange>();
   #bytes = 0;
@@ -106,9 +106,9 @@ export class KeyHistory {
   #cachedBlock: { readonly block: HistoryBlock; readonly item: ReplacedItem } | null = null;
 
   /** Creates an empty history. */
-  constructor(items: StateItems, limitBytes: number, host: HistoryHost) {
+  constructor(items: StateItems, limitBytes: number, deps: HistoryDependencies) {
     this.#items = items;
-    this.#host = host;
+    this.#deps = deps;
     this.#limitBytes = limitBytes;
   }
 
@@ -180,7 +180,7 @@ export class KeyHistory {
     const valueId = valueIdOf(replaced);
     // Once a revision has overflowed the whole history, no reader can use its further changes.
     if (this.#limitBytes === 0 || revision <= this.#floorRevision) {
-      if (valueId !== undefined) this.#host.releaseValue(valueId, valueSizeOf(replaced));
+      if (valueId !== undefined) this.#deps.releaseValue(valueId, valueSizeOf(replaced));
       if (revision > this.#floorRevision) this.clear(revision);
       return;
     }
@@ -421,7 +421,7 @@ export class KeyHistory {
 
   #readWritten({ key, growth, later }: LinkedChange): KeyItem | undefined {
     if (growth < 0) return undefined;
-    return later === null ? this.#host.findKey(key) : this.readReplaced(later);
+    return later === null ? this.#deps.findKey(key) : this.readReplaced(later);
   }
 
   #raiseFloor(floor: number): void {
@@ -445,7 +445,7 @@ export class KeyHistory {
     }
     const { replacedValues } = block;
     for (let i = 0; i < replacedValues.length; i += 2)
-      this.#host.releaseValue(replacedValues[i]!, replacedValues[i + 1]!);
+      this.#deps.releaseValue(replacedValues[i]!, replacedValues[i + 1]!);
     this.#bytes -= block.bytes;
     this.#floorRevision = Math.max(this.#floorRevision, lastRevisionOf(block));
     if (!block.isStored) return;
