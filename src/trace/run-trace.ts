@@ -4,7 +4,7 @@ import { parseHeader, parseRecord } from './reader.ts';
 import { Tracer } from './tracer.ts';
 
 /** The receiver of a run's trace. */
-export type TraceHost = {
+export type TraceTarget = {
   readonly sink: TraceSink;
   /** The start of the run's clock, in milliseconds since 1970. */
   readonly originMs: number;
@@ -34,7 +34,7 @@ export class RunTrace {
   #latestMs = 0;
 
   /** @param startMs the start of the run, by its clock */
-  constructor({ sink, originMs }: TraceHost, startMs: number, sinceStartMs: () => number) {
+  constructor({ sink, originMs }: TraceTarget, startMs: number, sinceStartMs: () => number) {
     this.#sink = sink;
     this.#startedAtMs = originMs + startMs;
     this.#sinceStartMs = sinceStartMs;

@@ -61,11 +61,11 @@ export class Slicer {
 
   /**
    * Until this call, each task runs to its end at once.
-   * @param host its `defer` calls back after the node has handled its waiting input
+   * @param deps its `defer` calls back after the node has handled its waiting input
    */
-  pace(host: { defer(run: () => void): void; nowMs(): number }, sliceCost = SLICE_BUDGET): void {
-    this.#defer = host.defer;
-    this.#nowMs = host.nowMs;
+  pace(deps: { defer(run: () => void): void; nowMs(): number }, sliceCost = SLICE_BUDGET): void {
+    this.#defer = deps.defer;
+    this.#nowMs = deps.nowMs;
     this.#sliceCost = sliceCost;
   }
 

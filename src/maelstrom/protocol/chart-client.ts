@@ -6,7 +6,7 @@ import { type Cause, NodeActor, type NodeActorOptions, type NodeStep } from './n
 type Request = { readonly type: string; readonly [field: string]: unknown };
 
 /** What a client chart needs of a simulated or a real run. */
-export type ChartClientHost = Pick<NodeActorOptions, 'isStrict' | 'isAccelerated'> & {
+export type ChartClientDependencies = Pick<NodeActorOptions, 'isStrict' | 'isAccelerated'> & {
   readonly nodes: readonly string[];
   readonly read: Readings;
   /** Starts a timer. @returns a function that cancels it */
@@ -41,16 +41,16 @@ const FIRST_CALL_ID = 1_000_000;
 /** Runs the client chart of a protocol, in `sim`, in `test` or in a node. It never crashes, and has no timeout but its own. */
 export class ChartClient {
   readonly #actor: NodeActor;
-  readonly #host: ChartClientHost;
+  readonly #deps: ChartClientDependencies;
   /** The functions that cancel the running timers, by the names of the timers. */
   readonly #timers = new Map<string, () => void>();
   #open: OpenOperation | null = null;
   #hasStopped = false;
 
-  constructor(protocol: ProtocolDefinition, id: string, host: ChartClientHost) {
-    this.#actor = new NodeActor(protocol, host);
-    this.#host = host;
-    this.#step({ type: 'start', input: { id, nodes: host.nodes, stored: {} }, lastCallId: FIRST_CALL_ID });
+  constructor(protocol: ProtocolDefinition, id: string, deps: ChartClientDependencies) {
+    this.#actor = new NodeActor(protocol, deps);
+    this.#deps = deps;
+    this.#step({ type: 'start', input: { id, nodes: deps.nodes, stored: {} }, lastCallId: FIRST_CALL_ID });
   }
 
   /** The operation that the chart has not completed yet; null if it is idle. */
@@ -82,12 +82,12 @@ export class ChartClient {
       if (delayMs !== null)
         this.#timers.set(
           name,
-          this.#host.after(delayMs, () => this.#step({ type: 'timer', name })),
+          this.#deps.after(delayMs, () => this.#step({ type: 'timer', name })),
         );
     }
     for (const { dest, body } of step.sent) {
-      if (this.#host.nodes.includes(dest)) this.#open?.asked.add(dest);
-      this.#host.send(dest, body);
+      if (this.#deps.nodes.includes(dest)) this.#open?.asked.add(dest);
+      this.#deps.send(dest, body);
     }
     if (step.completion === null) return;
     const { node, asked, onCompletion } = this.#open!;
@@ -98,13 +98,13 @@ export class ChartClient {
   #tryStep(cause: Cause): NodeStep | null {
     if (this.#hasStopped) return null;
     try {
-      const { read, performStep } = this.#host;
+      const { read, performStep } = this.#deps;
       const step = performStep?.(cause, this.#actor, read) ?? this.#actor.step(cause, read);
-      this.#host.onStep(cause, step, this.#actor);
+      this.#deps.onStep(cause, step, this.#actor);
       return step;
     } catch (error) {
       this.stop();
-      this.#host.onError(error);
+      this.#deps.onError(error);
       return null;
     }
   }

@@ -17,7 +17,7 @@ import { roleOf } from './roles.ts';
  * nodes, with that address in the field `actorum_src` or `actorum_dest`. No chart sees these fields.
  */
 
-export type GatewayHost = {
+export type ClientGatewayDependencies = {
   readonly nodeId: string;
   readonly nodes: readonly string[];
   readonly timers: Ports['timers'];
@@ -57,7 +57,7 @@ const NUMBER_RANGE = 7e14;
 
 export class ClientGateway {
   readonly #protocol: ProtocolDefinition;
-  readonly #host: GatewayHost;
+  readonly #deps: ClientGatewayDependencies;
   /** The running charts, by their addresses. */
   readonly #charts = new Map<string, ChartClient>();
   /** By the names of Maelstrom's clients. */
@@ -67,18 +67,18 @@ export class ClientGateway {
   #lastNumber: number;
   #timerCount = 0;
 
-  constructor(protocol: ProtocolDefinition, host: GatewayHost) {
+  constructor(protocol: ProtocolDefinition, deps: ClientGatewayDependencies) {
     this.#protocol = protocol;
-    this.#host = host;
+    this.#deps = deps;
     // Servers recognize repeated commands by their client, so an address must not repeat after a restart.
-    const random = LEAST_NUMBER + Math.floor(host.read('crypto') * NUMBER_RANGE);
-    this.#lastNumber = random - (random % host.nodes.length) + host.nodes.indexOf(host.nodeId);
+    const random = LEAST_NUMBER + Math.floor(deps.read('crypto') * NUMBER_RANGE);
+    this.#lastNumber = random - (random % deps.nodes.length) + deps.nodes.indexOf(deps.nodeId);
   }
 
   /** Takes a message that has arrived. @returns the message for the node's role; null if it was for a client chart */
   receive(from: string, wireBody: JsonEvent): Message | null {
     if (SERVICE_NAMES.includes(from)) return this.#receiveFromService(from, wireBody);
-    if (!this.#host.nodes.includes(from)) {
+    if (!this.#deps.nodes.includes(from)) {
       if (!this.#isOperation(wireBody.type)) return { src: from, body: wireBody };
       this.#perform(from, wireBody);
       return null;
@@ -92,7 +92,7 @@ export class ClientGateway {
 
   /** Sends a message of the node's role. One for a client chart goes to the node that runs it. */
   send(dest: string, body: JsonEvent): void {
-    const { nodes, send } = this.#host;
+    const { nodes, send } = this.#deps;
     if (ADDRESS.test(dest))
       send(nodes[Number(dest.slice(1)) % nodes.length]!, { ...body, actorum_dest: dest });
     else send(dest, body);
@@ -105,7 +105,7 @@ export class ClientGateway {
   /** Whether this is a request of the workload or of `requests` that the role of this node does not take. */
   #isOperation(type: string): boolean {
     const { roles, workload } = this.#protocol;
-    const { nodes, nodeId } = this.#host;
+    const { nodes, nodeId } = this.#deps;
     // A wildcard does not count, because it usually only refuses unknown messages.
     if (type === 'topology' || roleOf(roles, nodes, nodeId).node.events.includes(type)) return false;
     if (typeof workload === 'string' && listWorkloadRequests(workload).includes(type)) return true;
@@ -120,7 +120,7 @@ export class ClientGateway {
   }
 
   #perform(client: string, { msg_id: msgId, ...request }: JsonEvent): void {
-    const { nodeId, nowMs, send } = this.#host;
+    const { nodeId, nowMs, send } = this.#deps;
     const previous = this.#sessions.get(client);
     // A client that has timed out sends its next request while its chart is busy, and so gets a new chart.
     previous?.abandon?.();
@@ -157,7 +157,7 @@ export class ClientGateway {
   }
 
   #startChart(): string {
-    const { nodes, read, onStep, onError } = this.#host;
+    const { nodes, read, onStep, onError } = this.#deps;
     const address = `c${this.#takeNumber()}`;
     const chart = new ChartClient(this.#protocol, address, {
       nodes,
@@ -179,11 +179,11 @@ export class ClientGateway {
 
   #sendFromChart(address: string, dest: string, body: JsonEvent): void {
     if (!SERVICE_NAMES.includes(dest)) return this.send(dest, { ...body, actorum_src: address });
-    if (body.msg_id === undefined) return this.#host.send(dest, body);
+    if (body.msg_id === undefined) return this.#deps.send(dest, body);
     // A service repeats only the `msg_id`, and all charts of this node count theirs from the same number.
     const wireId = this.#takeNumber();
     this.#serviceCalls.set(wireId, { address, msgId: body.msg_id as number });
-    this.#host.send(dest, { ...body, msg_id: wireId });
+    this.#deps.send(dest, { ...body, msg_id: wireId });
   }
 
   #receiveFromService(src: string, body: JsonEvent): Message | null {
@@ -195,13 +195,13 @@ export class ClientGateway {
   }
 
   #takeNumber(): number {
-    this.#lastNumber += this.#host.nodes.length;
+    this.#lastNumber += this.#deps.nodes.length;
     return this.#lastNumber;
   }
 
   /** Starts a timer. @returns a function that cancels it */
   #after(delayMs: number, fire: () => void): () => void {
-    const { timers, endTurn } = this.#host;
+    const { timers, endTurn } = this.#deps;
     this.#timerCount += 1;
     const name = `client chart ${this.#timerCount}`;
     timers.set(name, delayMs, () => {

@@ -23,17 +23,17 @@ export type CoreParts = Parameters<NonNullable<NodeOptions['createCore']>>;
 
 type ChartTimer = { readonly name: string; readonly dueMs: number };
 
-/** One host timer fires for the chart's earliest timer. After a stall, Node would fire separate timers out of order. */
-const HOST_TIMER_NAME = 'protocol';
+/** The one timer that serves all chart timers. After a stall, Node would fire separate timers out of order. */
+const TIMER_NAME = 'protocol';
 
-export type ProtocolHost = NodeActorOptions & {
+export type ProtocolDependencies = NodeActorOptions & {
   /** Whether the chart reads the node's clock and a seeded PRNG, in place of the globals of the process. */
   readonly isVirtual: boolean;
   /** Whether this node runs the client chart for Maelstrom's clients. In `sim` and `test`, each client runs its own. */
   readonly runsClientCharts?: boolean;
   /** Returns 32 random bits, which differ between nodes and between restarts. */
   drawSeed(): number;
-  /** Takes each step in place of `actor.step`, so that the host can record it, or replace its readings. */
+  /** Takes each step in place of `actor.step`, so that the caller can record it, or replace its readings. */
   performStep?(id: string, cause: Cause, actor: NodeActor, read: Readings): NodeStep;
   /** Called after each step, before its messages are sent. */
   onStep?(id: string, cause: Cause, step: NodeStep, actor: NodeActor): void;
@@ -57,7 +57,7 @@ export class ProtocolReplica implements Replica, NodeCore {
   readonly #nodeId: string;
   readonly #actor: NodeActor;
   readonly #gateway: ClientGateway | null = null;
-  readonly #host: ProtocolHost;
+  readonly #deps: ProtocolDependencies;
   readonly #ports: CoreParts[3];
   readonly #steps: CoreParts[5]['steps'];
   readonly #outputQueue: PersistFirst<() => void>;
@@ -75,12 +75,12 @@ export class ProtocolReplica implements Replica, NodeCore {
 
   constructor(
     protocol: ProtocolDefinition,
-    host: ProtocolHost,
+    deps: ProtocolDependencies,
     [id, nodes, { disk, restored, isDurable }, ports, , streams]: CoreParts,
   ) {
     this.#nodeId = id;
-    this.#actor = new NodeActor(protocol, host);
-    this.#host = host;
+    this.#actor = new NodeActor(protocol, deps);
+    this.#deps = deps;
     this.#ports = ports;
     this.#steps = streams.steps;
     const { durable } = roleOf(protocol.roles, nodes, id);
@@ -93,8 +93,8 @@ export class ProtocolReplica implements Replica, NodeCore {
         emit(this.failures, failure);
       },
     });
-    const readSource = createReadings(ports, host.drawSeed);
-    this.#readSource = host.isVirtual ? readSource : undefined;
+    const readSource = createReadings(ports, deps.drawSeed);
+    this.#readSource = deps.isVirtual ? readSource : undefined;
     const durableFields = [...(restored.store?.items ?? [])]
       .filter(([name]) => durable.includes(name))
       .map(([name, text]) => [name, fromJson(text)]);
@@ -104,7 +104,7 @@ export class ProtocolReplica implements Replica, NodeCore {
       // A node without a disk cannot know its earlier ids, so each start takes a random range.
       lastCallId: Math.floor(readSource('crypto') * 1e12) * 1000,
     };
-    if (protocol.client === null || !host.runsClientCharts) return;
+    if (protocol.client === null || !deps.runsClientCharts) return;
     this.#gateway = new ClientGateway(protocol, {
       nodeId: id,
       nodes,
@@ -165,7 +165,7 @@ export class ProtocolReplica implements Replica, NodeCore {
     this.#step({ type: 'message', ...message }, ({ sent, transitions }) => {
       const isIgnored = sent.length === 0 && transitions.every((transition) => transition.isIgnored);
       if (isIgnored && this.#actor.isOutsider(from) && !('in_reply_to' in body))
-        this.#host.onIgnoredRequest?.(this.#nodeId, from, body.type, this.#actor);
+        this.#deps.onIgnoredRequest?.(this.#nodeId, from, body.type, this.#actor);
     });
   }
 
@@ -173,11 +173,11 @@ export class ProtocolReplica implements Replica, NodeCore {
     this.#runUnlessStopped(() => {
       const read = this.#readSource;
       const step =
-        (read && this.#host.performStep?.(this.#nodeId, cause, this.#actor, read)) ??
+        (read && this.#deps.performStep?.(this.#nodeId, cause, this.#actor, read)) ??
         this.#actor.step(cause, read);
       this.#emitTransitions(step);
       onStep?.(step);
-      this.#host.onStep?.(this.#nodeId, cause, step, this.#actor);
+      this.#deps.onStep?.(this.#nodeId, cause, step, this.#actor);
       if (step.timers.size > 0) this.#updateTimers(step.timers);
       for (const message of step.sent) {
         if (this.#gateway === null) this.#outbox.push(message);
@@ -201,7 +201,7 @@ export class ProtocolReplica implements Replica, NodeCore {
 
   #fail(error: unknown): void {
     this.stop();
-    this.#host.onError(error);
+    this.#deps.onError(error);
   }
 
   #persistDurableFields(): void {
@@ -229,8 +229,8 @@ export class ProtocolReplica implements Replica, NodeCore {
     while (queue.first !== undefined && this.#timersByName.get(queue.first.name) !== queue.first)
       queue.takeFirst();
     const dueMs = queue.firstDueMs;
-    if (dueMs === undefined) this.#ports.timers.clear(HOST_TIMER_NAME);
-    else this.#ports.timers.set(HOST_TIMER_NAME, Math.max(0, dueMs - nowMs), () => this.#fireTimers(dueMs));
+    if (dueMs === undefined) this.#ports.timers.clear(TIMER_NAME);
+    else this.#ports.timers.set(TIMER_NAME, Math.max(0, dueMs - nowMs), () => this.#fireTimers(dueMs));
   }
 
   /** Fires all due timers. The loop ends because each step removes the timer that it handles. */

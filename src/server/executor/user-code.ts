@@ -41,7 +41,7 @@ export function runInProcess(
   const warn = (actor: string | null, text: string) => runner?.reportStray(actor, text);
   const sandbox = types.names.length === 0 ? null : openSandbox({ stepTimeoutMs, ownsProcess: false, warn });
   const ports = { timers: new NamedTimers(), defer: afterThisTurn };
-  const host = {
+  const deps = {
     ...ports,
     types,
     sandbox: sandbox ?? NO_SANDBOX,
@@ -53,10 +53,10 @@ export function runInProcess(
     wallMs,
   };
   const executor = new InProcessExecutor(
-    launchInProcess(host, (started) => {
+    launchInProcess(deps, (started) => {
       runner = started;
     }),
-    host,
+    deps,
   );
   return {
     types,

@@ -192,7 +192,7 @@ export type HookResult =
   Grant | { readonly deny: string; readonly status: 401 | 403 } | { readonly stack: string };
 
 /** The non-serializable inputs of the `authorize` hook: the HTTP request, and a way to read actors. */
-type HookHost = Pick<AccessRequest, 'request'> & {
+type HookDependencies = Pick<AccessRequest, 'request'> & {
   /** Returns the JSON of an actor's current snapshot, or null if the actor does not exist. */
   read(type: string, id: string): Promise<string | null>;
 };
@@ -209,19 +209,19 @@ const ALL_OR_NOTHING: readonly string[] = ['backup', 'trace', 'operate'];
 
 /**
  * Runs the user's `authorize` hook, either in this process or in an executor process.
- * @throws HttpError if reading the actor with `host.read` fails
+ * @throws HttpError if reading the actor with `deps.read` fails
  */
-export type Hook = (call: HookCall, host: HookHost) => Promise<HookResult>;
+export type Hook = (call: HookCall, deps: HookDependencies) => Promise<HookResult>;
 
 /** Wraps the user's `authorize` function for running in this process. `codec` decodes events and inputs for it. */
 export function createHook(authorize: Authorize, codec: Codec): Hook {
-  return (call, host) => runHook(authorize, codec, call, host);
+  return (call, deps) => runHook(authorize, codec, call, deps);
 }
 
 /** Returns a function that calls the `authorize` hook for one client's request. */
-export function bindHook(hook: Hook, token: HookCall['token'], host: HookHost): Ask {
+export function bindHook(hook: Hook, token: HookCall['token'], deps: HookDependencies): Ask {
   return async (question, snapshot = null) => {
-    const result = await hook({ question, snapshot, token, headers: host.request.headers }, host);
+    const result = await hook({ question, snapshot, token, headers: deps.request.headers }, deps);
     if ('deny' in result) throw denied(result.deny, result.status);
     if ('stack' in result) throw hookFailed(result.stack);
     return result;
@@ -230,13 +230,13 @@ export function bindHook(hook: Hook, token: HookCall['token'], host: HookHost): 
 
 /**
  * Runs the user's `authorize` hook, and the `context` function in its result, if there is one.
- * @throws HttpError if reading the actor with `host.read` fails
+ * @throws HttpError if reading the actor with `deps.read` fails
  */
 async function runHook(
   hook: Authorize,
   codec: Codec,
   call: HookCall,
-  { request, read }: HookHost,
+  { request, read }: HookDependencies,
 ): Promise<HookResult> {
   const { question, headers, token } = call;
   let dependsOnActor = false;

@@ -38,10 +38,10 @@ export class HookScheduler {
   }
 
   /** Calls the hook when the request has its turn. @throws HttpError 429 if its client has gone, or too many are waiting */
-  readonly call: Hook = async (call, host) => {
+  readonly call: Hook = async (call, deps) => {
     // A response unpins the request, so a call after that must not pin it again.
-    if (!this.#requests.has(host.request)) this.#responses.pin(host.request);
-    const calls = this.#callsOf(host.request);
+    if (!this.#requests.has(deps.request)) this.#responses.pin(deps.request);
+    const calls = this.#callsOf(deps.request);
     const { action } = call.question;
     await new Promise<void>((start) => {
       calls.waiting.push(start);
@@ -50,10 +50,10 @@ export class HookScheduler {
     try {
       calls.started += 1;
       if (calls.started % CALLS_PER_TURN >= CALLS_PER_TURN - MAX_CALLS) await yieldToEventLoop();
-      if (host.request.socket.destroyed) throw unavailable('the connection is closed', 429);
-      const result = calls.refused.get(action) ?? (await this.#hook(call, host));
+      if (deps.request.socket.destroyed) throw unavailable('the connection is closed', 429);
+      const result = calls.refused.get(action) ?? (await this.#hook(call, deps));
       if ('deny' in result && result.status === 401) calls.refused.set(action, result);
-      if ('limit' in result) this.#responses.markAuthorized(host.request);
+      if ('limit' in result) this.#responses.markAuthorized(deps.request);
       if ('user' in result) calls.user ??= result.user;
       return result;
     } finally {

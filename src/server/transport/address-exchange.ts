@@ -14,7 +14,7 @@ export type ExchangeOptions = {
   readonly onStranger?: (from: string, clusterId: string) => void;
 };
 
-type Host = ExchangeOptions & {
+type AddressExchangeDependencies = ExchangeOptions & {
   readonly id: string;
   readonly cluster: string;
   warn(text: string): void;
@@ -30,22 +30,22 @@ type PeerAnnouncement = Announcement & Pick<Handshake, 'from' | 'to'>;
  */
 export class AddressExchange {
   readonly #book: AddressBook;
-  readonly #host: Host;
+  readonly #deps: AddressExchangeDependencies;
   #clusterId: string | undefined;
 
-  constructor(book: AddressBook, host: Host) {
+  constructor(book: AddressBook, deps: AddressExchangeDependencies) {
     this.#book = book;
-    this.#host = host;
+    this.#deps = deps;
   }
 
   buildAnnouncement(): Announcement {
     const clusterId = this.#refreshClusterId();
-    return { clusterId, addresses: this.#host.gossips === false ? this.#book.own : this.#book.dated };
+    return { clusterId, addresses: this.#deps.gossips === false ? this.#book.own : this.#book.dated };
   }
 
   /** Returns why a node is refused if it belongs to another cluster, and otherwise null. */
   check({ from, to, clusterId }: PeerAnnouncement): string | null {
-    const { id, onStranger } = this.#host;
+    const { id, onStranger } = this.#deps;
     const own = this.#refreshClusterId();
     if (own === undefined || clusterId === undefined || clusterId === own) return null;
     if (to === id) onStranger?.(from, clusterId);
@@ -63,7 +63,7 @@ export class AddressExchange {
     const isTrusted = (name: string) => {
       if (name === from) return true;
       // An empty node needs its own earlier entry, which it must outdate if its clock is behind.
-      return this.#clusterId === undefined ? name === this.#host.id : clusterId === this.#clusterId;
+      return this.#clusterId === undefined ? name === this.#deps.id : clusterId === this.#clusterId;
     };
     this.#merge(Object.fromEntries(Object.entries(addresses).filter(([name]) => isTrusted(name))));
     return null;
@@ -72,11 +72,11 @@ export class AddressExchange {
   /** Adds configured addresses. They replace no address that is already known. */
   learn(addresses: Addresses): void {
     const dated = Object.entries(addresses).map(([name, address]) => [name, { address, since: 0 }]);
-    this.#merge(Object.fromEntries(dated.filter(([name]) => name !== this.#host.id)));
+    this.#merge(Object.fromEntries(dated.filter(([name]) => name !== this.#deps.id)));
   }
 
   #merge(addresses: DatedAddresses): void {
-    const { id, warn, onChange } = this.#host;
+    const { id, warn, onChange } = this.#deps;
     const before = this.#book.others;
     const { changed, duplicate } = this.#book.merge(addresses);
     if (duplicate !== null)
@@ -85,7 +85,7 @@ export class AddressExchange {
   }
 
   #refreshClusterId(): string | undefined {
-    const { cluster, getClusterId = () => cluster } = this.#host;
+    const { cluster, getClusterId = () => cluster } = this.#deps;
     const clusterId = getClusterId();
     // While this node had no id, it may have taken addresses from nodes of another cluster.
     if (clusterId !== this.#clusterId) this.#book.clearDates();

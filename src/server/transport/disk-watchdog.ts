@@ -15,7 +15,7 @@ const WARNING =
   `actorum warn: the main thread has waited for a disk for ${WAIT_SECONDS.warning} s. After ${WAIT_SECONDS.exit} s, the node ` +
   'closes its connections and exits if the other members are running; check the volumes of its data directory and of its log\n';
 
-export type WatchdogHost = {
+export type WatchdogDependencies = {
   isBlocked(): boolean;
   /** Resolves within a second. Without such a majority, clients have nowhere to go, and an exit only adds a restart. */
   isMajorityRunning(): Promise<boolean>;
@@ -24,20 +24,20 @@ export type WatchdogHost = {
 };
 
 /** Watches the main thread for as long as it is blocked, and ends the process if a single wait lasts too long. */
-export async function exitIfDiskHangs(host: WatchdogHost): Promise<void> {
-  while (host.isBlocked()) {
+export async function exitIfDiskHangs(deps: WatchdogDependencies): Promise<void> {
+  while (deps.isBlocked()) {
     const wait = identifyDiskWait();
     if (wait === null) await sleep(1000);
-    else if (await lastsTooLong(wait, host)) return disconnectAndExit(host);
+    else if (await lastsTooLong(wait, deps)) return disconnectAndExit(deps);
   }
 }
 
 /** After the warning, a second counts only while a majority runs. So a freeze of all members ends none of them. */
-async function lastsTooLong(wait: string, host: WatchdogHost): Promise<boolean> {
+async function lastsTooLong(wait: string, deps: WatchdogDependencies): Promise<boolean> {
   let seconds = 0;
   while (seconds < WAIT_SECONDS.exit) {
     const [counts] = await Promise.all([
-      seconds < WAIT_SECONDS.warning || host.isMajorityRunning(),
+      seconds < WAIT_SECONDS.warning || deps.isMajorityRunning(),
       sleep(1000),
     ]);
     if (identifyDiskWait() !== wait) return false;
@@ -64,12 +64,12 @@ function identifyDiskWait(): string | null {
 }
 
 /** A signal alone would leave the sockets open, because a process keeps its files until its last thread leaves the kernel. */
-function disconnectAndExit(host: WatchdogHost): void {
+function disconnectAndExit(deps: WatchdogDependencies): void {
   try {
     for (const fd of readdirSync('/proc/self/fd').filter(isSocket)) replaceByNullDevice(Number(fd));
   } finally {
     // The first process of a container cannot kill itself: the kernel ignores the signal.
-    host.requestExit();
+    deps.requestExit();
     process.kill(process.pid, 'SIGKILL');
   }
 }

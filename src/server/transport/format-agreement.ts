@@ -1,7 +1,7 @@
 import { type ClusterFormat, describeFormats } from '../../wire/format.ts';
 import type { Handshake } from './handshake.ts';
 
-export type AgreementHost = {
+export type FormatAgreementDependencies = {
   readonly id: string;
   readonly format: ClusterFormat;
   /** The handshakes of the open connections from members. */
@@ -15,15 +15,15 @@ const GUIDE = '(docs/upgrades.md)';
  * before it sends a message in that format. The receiver adopts the format, or closes the connection.
  */
 export class FormatAgreement {
-  readonly #host: AgreementHost;
+  readonly #deps: FormatAgreementDependencies;
 
-  constructor(host: AgreementHost) {
-    this.#host = host;
+  constructor(deps: FormatAgreementDependencies) {
+    this.#deps = deps;
   }
 
   /** Raises the format to the newest one that all `members` support. Does nothing while one is not connected. */
   decide(members: readonly string[]): void {
-    const { id, format, listHandshakes } = this.#host;
+    const { id, format, listHandshakes } = this.#deps;
     const handshakes = listHandshakes();
     const isPresent = (member: string) => member === id || handshakes.some(({ from }) => from === member);
     if (!members.every(isPresent)) return;
@@ -32,7 +32,7 @@ export class FormatAgreement {
 
   /** Adopts the format in a peer's handshake. Returns why the nodes cannot work together, or null. */
   meet({ from, format: theirs, newestFormat }: Handshake): string | null {
-    const { id, format } = this.#host;
+    const { id, format } = this.#deps;
     if (theirs < format.supported.oldest)
       return `${from} writes format ${theirs}, and ${id} reads ${describeFormats(format.supported)}: upgrade all nodes one release at a time ${GUIDE}`;
     if (newestFormat < format.current) return describeOutdated(from, id, format.current);
@@ -41,7 +41,7 @@ export class FormatAgreement {
 
   /** Adopts the format that a peer has announced. Returns why this node must not take its messages, or null. */
   adopt(peer: string, announced: number): string | null {
-    const { id, format, listHandshakes } = this.#host;
+    const { id, format, listHandshakes } = this.#deps;
     if (announced <= format.current) return null;
     if (announced > format.supported.newest) return describeOutdated(id, peer, announced);
     // A node that has run alone may have a newer format than the cluster. It must not lock a member out.

@@ -11,7 +11,7 @@ import { type Credentials, explainSocketError, isLasting, openSocket, readHostAn
 export const REFUSED = 'it refused: ';
 
 /** What a link needs of the transport. */
-export type LinkHost = {
+export type LinkDependencies = {
   readonly timers: NamedTimers;
   readonly tls: Live<Credentials>;
   readonly format: ClusterFormat;
@@ -47,7 +47,7 @@ const HANDSHAKE_TICKS = 12;
 export class OutgoingLink {
   readonly #to: string;
   readonly #lane: Lane;
-  readonly #host: LinkHost;
+  readonly #deps: LinkDependencies;
   #connection: PeerConnection | null = null;
   #state: 'idle' | 'waiting' | 'opening' | 'handshake' | 'open' | 'closed' = 'idle';
   #queue: TransportMessage[] = [];
@@ -57,10 +57,10 @@ export class OutgoingLink {
   #ticks = 0;
   #reason: string | null = null;
 
-  constructor(to: string, lane: Lane, host: LinkHost) {
+  constructor(to: string, lane: Lane, deps: LinkDependencies) {
     this.#to = to;
     this.#lane = lane;
-    this.#host = host;
+    this.#deps = deps;
   }
 
   get isOpen(): boolean {
@@ -100,9 +100,9 @@ export class OutgoingLink {
     const isBusy = this.#state === 'open' || this.#state === 'closed';
     const isFresh = (this.#state === 'opening' || this.#state === 'handshake') && this.#ticks < 2;
     if (isBusy || isFresh) return;
-    this.#host.timers.clear(this.#timer);
+    this.#deps.timers.clear(this.#timer);
     this.#connection?.drop('another attempt');
-    const address = this.#host.addressOf(this.#to);
+    const address = this.#deps.addressOf(this.#to);
     const place = address === null ? null : readHostAndPort(address);
     if (place === null) {
       this.#state = 'idle';
@@ -112,14 +112,14 @@ export class OutgoingLink {
     this.#state = 'opening';
     this.#ticks = 0;
     this.#reason = null;
-    const socket = openSocket(place, this.#host.tls, this.#failures, () => {
+    const socket = openSocket(place, this.#deps.tls, this.#failures, () => {
       this.#state = 'handshake';
-      this.#host.sendHandshake(connection, this.#to, this.#lane);
+      this.#deps.sendHandshake(connection, this.#to, this.#lane);
     });
     const connection: PeerConnection = new PeerConnection(socket, {
       onMessages: () => connection.drop('it sent messages in the wrong direction'),
       onWord: (word, value) => this.#hear(connection, word, value),
-      onDamage: this.#host.onDamage,
+      onDamage: this.#deps.onDamage,
       onClose: (reason) => {
         if (this.#connection === connection) this.#closed(reason);
       },
@@ -145,7 +145,7 @@ export class OutgoingLink {
   close(): void {
     const wasOpen = this.#state === 'open';
     this.#state = 'closed';
-    this.#host.timers.clear(this.#timer);
+    this.#deps.timers.clear(this.#timer);
     this.#forget();
     if (wasOpen) this.#connection?.end();
     else this.#connection?.drop('closed');
@@ -162,7 +162,7 @@ export class OutgoingLink {
 
   /** What a connection that is closed before the handshake can mean. */
   get #noResponseReason(): string {
-    const tls = this.#host.tls.current;
+    const tls = this.#deps.tls.current;
     const lack = tls !== null && 'secrets' in tls ? 'it has no --token-file' : 'it does not use TLS';
     const difference = tls === null ? 'it uses TLS or a --token-file, and this node does not' : lack;
     return `it closes the connection at once: perhaps ${difference}`;
@@ -173,7 +173,7 @@ export class OutgoingLink {
     if (word === 'refused') {
       this.#reason = REFUSED + (typeof value === 'string' ? value : 'it gave no reason');
     } else if (this.#state === 'handshake') {
-      this.#reason = word === 'greeting' ? this.#host.accept(value, this.#to) : `it responded with ${word}`;
+      this.#reason = word === 'greeting' ? this.#deps.accept(value, this.#to) : `it responded with ${word}`;
       if (this.#reason === null) this.#opened(connection);
       else connection.drop(this.#reason);
     }
@@ -183,11 +183,11 @@ export class OutgoingLink {
     this.#state = 'open';
     this.#failures = 0;
     // The format may have risen since the handshake was sent.
-    connection.say('format', this.#host.format.current);
+    connection.say('format', this.#deps.format.current);
     for (const message of this.#queue) connection.send(message);
     this.#queue = [];
     this.#queueLength = 0;
-    this.#host.onUp();
+    this.#deps.onUp();
   }
 
   #closed(reason: string | null): void {
@@ -195,8 +195,8 @@ export class OutgoingLink {
     if (this.#state === 'closed') return;
     const lacksResponse = this.#state !== 'open' && (reason === null || reason === 'ECONNRESET');
     const why = this.#reason ?? (lacksResponse ? this.#noResponseReason : reason);
-    this.#host.onDown(
-      why === null ? null : explainSocketError(why, this.#host.tls.current),
+    this.#deps.onDown(
+      why === null ? null : explainSocketError(why, this.#deps.tls.current),
       this.#reason !== null || isLasting(why),
     );
     this.#forget();
@@ -207,16 +207,16 @@ export class OutgoingLink {
     const jitter = 0.5 + freshSeed() / 2 ** 33;
     // An attempt that has taken long needs no further pause.
     const restMs = Math.max(FIRST_PAUSE_MS, pauseMs - this.#ticks * KEEPALIVE_MS);
-    this.#host.timers.set(this.#timer, restMs * jitter, () => this.#connectIfNeeded());
+    this.#deps.timers.set(this.#timer, restMs * jitter, () => this.#connectIfNeeded());
   }
 
   #connectIfNeeded(): void {
-    if (this.#queue.length > 0 || this.#host.isMember(this.#to)) this.connect();
+    if (this.#queue.length > 0 || this.#deps.isMember(this.#to)) this.connect();
     else this.#state = 'idle';
   }
 
   #forget(): void {
-    if (this.#queue.length > 0) this.#host.onDropped(this.#queue.length);
+    if (this.#queue.length > 0) this.#deps.onDropped(this.#queue.length);
     this.#queue = [];
     this.#queueLength = 0;
   }

@@ -1,6 +1,6 @@
 import { join } from 'node:path';
 import type { ScriptedRequest } from '../../maelstrom/protocol/definition.ts';
-import type { TraceHost } from '../../trace/run-trace.ts';
+import type { TraceTarget } from '../../trace/run-trace.ts';
 import type { Injection } from '../faults/grammar.ts';
 import type { PropertyMonitor } from '../monitor/property-monitor.ts';
 import type { Settings, Workload } from '../workloads/workload.ts';
@@ -42,7 +42,7 @@ export type RunOptions = Pick<ClusterOptions, 'program' | 'nodes' | 'initTimeout
 };
 
 /** What a run needs of its process. */
-export type RunHost = {
+export type RunDependencies = {
   readonly nowMs: () => number;
   /** An existing directory for the stderr of the nodes. */
   readonly logDir: string;
@@ -57,7 +57,7 @@ export type RunHost = {
   /** Checks the properties of a user's protocol. */
   readonly monitor?: PropertyMonitor | undefined;
   /** Receives the trace; if absent, nothing is recorded. */
-  readonly trace?: TraceHost | null;
+  readonly trace?: TraceTarget | null;
 };
 
 /** The arguments that a run adds to those of its program. @param dataDir the parent of the nodes' directories */

@@ -30,7 +30,7 @@ import { LeaderWatch } from './leader-watch.ts';
 import { Network } from './network.ts';
 import { Pace } from './pace.ts';
 import { awaitAgreement, awaitAllReplies, awaiting, type RecoveryOptions, waitFor } from './recovery.ts';
-import { argsOf, type RunHost, type RunOptions } from './run-options.ts';
+import { argsOf, type RunDependencies, type RunOptions } from './run-options.ts';
 import { WallClocks } from './wall-clocks.ts';
 
 const ASK_TIMEOUT_MS = 1000;
@@ -59,7 +59,7 @@ export class ProcessRun {
   readonly network: Network;
   /** The time of load and faults. Null until the load is over, and if the cluster did not start. */
   load: RunSource['load'] = null;
-  readonly #host: RunHost;
+  readonly #deps: RunDependencies;
   readonly #startMs: number;
   readonly #prng: Prng;
   readonly #timeoutMs: number;
@@ -79,10 +79,10 @@ export class ProcessRun {
   #recovery: Recovery | null = null;
   #clients = FIRST_CLIENT;
 
-  constructor(options: RunOptions, host: RunHost) {
-    const { nowMs, interrupted, trace, logDir, monitor } = host;
+  constructor(options: RunOptions, deps: RunDependencies) {
+    const { nowMs, interrupted, trace, logDir, monitor } = deps;
     this.options = options;
-    this.#host = host;
+    this.#deps = deps;
     this.#startMs = nowMs();
     this.#prng = new Prng(options.seed);
     this.#failures = monitor && new NodeFailures(monitor.protocol, options.nodes);
@@ -97,7 +97,7 @@ export class ProcessRun {
       prng: this.#prng.fork(),
       nowMs: () => this.sinceStartMs(),
       onTraffic: (event, text) =>
-        options.logs?.includes(event) && host.log?.(this.sinceStartMs(), `${event} ${text}`),
+        options.logs?.includes(event) && deps.log?.(this.sinceStartMs(), `${event} ${text}`),
       onViolation: (node, problem) => this.#note('protocol', node, problem),
       onNote: (node, text) => this.findings.mention(node, text),
       onStepReport: monitor && ((node, body) => monitor.replay(node, body as Cause & { readings: number[] })),
@@ -113,14 +113,14 @@ export class ProcessRun {
       ...options,
       logDir,
       network: this.network,
-      argsOf: (node) => argsOf(node, options, host.dataDir ?? null),
+      argsOf: (node) => argsOf(node, options, deps.dataDir ?? null),
       variablesOf: (node) => this.#clocks?.variablesOf(node),
       setup: options.workload.setup?.(options.nodes, options.settings),
       onExit: (node, how) => this.#lose(node, how),
       onCrash: (node) => monitor?.observeCrash(node),
       onTraceLine: this.trace?.takeLine,
       onStderrLine: options.logs?.includes('stderr')
-        ? (node, line) => host.log?.(this.sinceStartMs(), `${node}: ${line}`)
+        ? (node, line) => deps.log?.(this.sinceStartMs(), `${node}: ${line}`)
         : undefined,
       onStart: (node) => {
         this.trace?.started(node);
@@ -180,7 +180,7 @@ export class ProcessRun {
   }
 
   sinceStartMs(): number {
-    return this.#host.nowMs() - this.#startMs;
+    return this.#deps.nowMs() - this.#startMs;
   }
 
   /** Starts the nodes, runs load and faults, ends all faults, and makes the final calls at every node. */
@@ -204,10 +204,10 @@ export class ProcessRun {
       recorder: this.recorder,
       isUp: (node) => this.#cluster.member(node).isRunning,
       onError: () => this.#abandon.abort(),
-      nowMs: this.#host.nowMs,
+      nowMs: this.#deps.nowMs,
       // A protocol's own requests have the same senders as in `check`. Its chart never sees those of `init`.
       firstAddress: workload.script ? null : nodes.length + 1,
-      openChart: this.#host.monitor?.protocol.client
+      openChart: this.#deps.monitor?.protocol.client
         ? (id, replies) => this.#openChart(id, replies)
         : undefined,
     });
@@ -225,7 +225,7 @@ export class ProcessRun {
 
   #openChart(id: string, replies: ReplyShapes): ChartConnection {
     const { nodes } = this.options;
-    const monitor = this.#host.monitor!;
+    const monitor = this.#deps.monitor!;
     this.#recovery?.addClient(id);
     return new ChartConnection(id, {
       monitor,
@@ -233,14 +233,14 @@ export class ProcessRun {
       network: this.network,
       replies,
       prng: this.#prng.fork(),
-      nowMs: this.#host.nowMs,
+      nowMs: this.#deps.nowMs,
       tracer: this.trace?.tracer,
       onError: (problem) => this.#lose(id, `failed: ${problem}`),
     });
   }
 
   #requireSuccesses(): void {
-    if (this.options.workload.eachKindMustSucceed && !this.#host.monitor?.protocol.safetyOnly)
+    if (this.options.workload.eachKindMustSucceed && !this.#deps.monitor?.protocol.safetyOnly)
       this.findings.requireEachKind(this.recorder.events);
   }
 
@@ -254,7 +254,7 @@ export class ProcessRun {
   /** @returns false if they did not start, which is a finding */
   async #startNodes(): Promise<boolean> {
     const { program, nodes } = this.options;
-    const { interrupted } = this.#host;
+    const { interrupted } = this.#deps;
     try {
       await this.#cluster.start(interrupted);
     } catch (error) {
@@ -270,10 +270,10 @@ export class ProcessRun {
 
   async #loadAndFaults(clients: ProcessClients): Promise<void> {
     const { rate, timeMs, workload, extraRequests = [] } = this.options;
-    const pace = new Pace(rate, this.#prng.fork(), this.#host.nowMs);
+    const pace = new Pace(rate, this.#prng.fork(), this.#deps.nowMs);
     const fromMs = this.sinceStartMs();
     this.#startFaults();
-    const { monitor } = this.#host;
+    const { monitor } = this.#deps;
     if (monitor && this.options.nemesis.length === 0)
       clients.waitWhileBlocked(monitor.protocol, workload, this.#timeoutMs);
     if (workload.script) clients.runScript(workload.script, Number.POSITIVE_INFINITY);
@@ -315,7 +315,7 @@ export class ProcessRun {
       },
       prng: this.#prng.fork(),
       cluster: faulty.target,
-      roles: membersByRole(this.#host.monitor?.protocol.roles ?? [], this.options.nodes),
+      roles: membersByRole(this.#deps.monitor?.protocol.roles ?? [], this.options.nodes),
       expectsLeader: () => this.leaders.seen.length > 0 || sinceStartMs() < firstLeaderDeadlineMs,
       load: { loadMs: this.options.timeMs, intervalMs: this.options.nemesisIntervalMs },
       record: (fault, nodes, text) => {
@@ -348,7 +348,7 @@ export class ProcessRun {
   async #recover(clients: ProcessClients): Promise<void> {
     if (this.#abandoned.aborted) return;
     const { workload, settings, rate, recoveryTimeoutMs, servers } = this.options;
-    const { monitor } = this.#host;
+    const { monitor } = this.#deps;
     const nodes = this.#faulty!.memberNames;
     this.#recovery = new Recovery({
       workload,
@@ -364,7 +364,7 @@ export class ProcessRun {
       resumesLoad: rate > 0,
       mayIgnoreRequests: monitor?.protocol.mayIgnoreRequests ?? this.options.mayIgnoreRequests ?? false,
       mayLeaveOut: false,
-      nowMs: this.#host.nowMs,
+      nowMs: this.#deps.nowMs,
       countMessages: () => this.network.sent.total,
       // A node that has failed the final reads needs no second finding.
       isAbandoned: () => this.#abandoned.aborted || this.findings.count > 0,
@@ -383,7 +383,7 @@ export class ProcessRun {
   }
 
   *#drain(clients: ProcessClients): Waiting<void> {
-    const { monitor } = this.#host;
+    const { monitor } = this.#deps;
     yield* awaiting(this.#faulty!.settled());
     yield { ms: Number.POSITIVE_INFINITY, isDone: () => !clients.awaitsReply };
     // A fault lasts until the last message that it has delayed arrives.
@@ -392,7 +392,7 @@ export class ProcessRun {
 
   *#watchGoals(): Waiting<boolean> {
     const { settleMs = 0 } = this.options;
-    const { monitor } = this.#host;
+    const { monitor } = this.#deps;
     if (!monitor?.protocol.properties.some(isLiveness)) return false;
     this.#tell(`the nodes get ${settleMs / 1000} s to reach their goals (--settle-time)`);
     return yield* monitor.watchGoals(this.faults.length > 0, (longestDelayMs) => {
@@ -405,7 +405,7 @@ export class ProcessRun {
     const { workload, settleMs = 0 } = this.options;
     if (!workload.settles) return;
     this.#tell(`the nodes get ${settleMs / 1000} s to converge (--settle-time)`);
-    yield { ms: Math.max(0, sinceMs + settleMs - this.#host.nowMs()) };
+    yield { ms: Math.max(0, sinceMs + settleMs - this.#deps.nowMs()) };
   }
 
   *#readFinally(members: readonly string[], clients: ProcessClients, recorder: Recorder): Waiting<boolean> {
@@ -425,12 +425,12 @@ export class ProcessRun {
     recorder: Recorder,
   ): Promise<boolean> {
     const { recoveryTimeoutMs: limitMs, workload, nodes } = this.options;
-    const { monitor } = this.#host;
+    const { monitor } = this.#deps;
     const away = monitor ? (this.options.servers ?? nodes).filter((name) => !members.includes(name)) : [];
     const options: RecoveryOptions = {
       workload: workload.name,
       clients: clients.drawn,
-      nowMs: this.#host.nowMs,
+      nowMs: this.#deps.nowMs,
       limitMs,
       abandoned: this.#abandoned,
       onLate: (node, problem) => this.#noteLate('progress', node, problem, limitMs, away),
@@ -483,7 +483,7 @@ export class ProcessRun {
   }
 
   #lose(node: string, how: string): void {
-    if (this.#host.interrupted.aborted) return;
+    if (this.#deps.interrupted.aborted) return;
     this.#note('crash', node, how);
     this.trace?.tracer.fault({ fault: 'crash', nodes: [node], text: `${node} ${how}` });
     this.#abandon.abort();
@@ -506,6 +506,6 @@ export class ProcessRun {
   }
 
   #tell(text: string): void {
-    this.#host.tell(this.sinceStartMs(), text);
+    this.#deps.tell(this.sinceStartMs(), text);
   }
 }

@@ -57,8 +57,8 @@ export async function findNodes(addresses: readonly HttpAddress[]): Promise<Foll
     },
     async follow(sink, signal) {
       const startMs = monotonicMs();
-      const host = { sink: joinMessages(sink, names), originMs: monotonicOriginMs() };
-      const trace = new RunTrace(host, startMs, () => monotonicMs() - startMs);
+      const target = { sink: joinMessages(sink, names), originMs: monotonicOriginMs() };
+      const trace = new RunTrace(target, startMs, () => monotonicMs() - startMs);
       const nodes = addresses.map((address, index) => followNode(trace, address, names[index]!));
       await lastValueFrom(merge(...nodes).pipe(takeUntil(aborts(signal))), { defaultValue: null });
     },

@@ -154,7 +154,7 @@ function learnsFromChunks({ before, event, after, from }: Seen): void {
 }
 
 /**
- * The host gets one `snapshot.end` when a follower needs no more chunks, because it keeps the checkpoint open
+ * The replica gets one `snapshot.end` when a follower needs no more chunks, because it keeps the checkpoint open
  * until then.
  */
 function endsSnapshots({ before, event, after, effects }: Seen): void {

@@ -46,7 +46,7 @@ export class MaelstromCluster {
       wire: { send: (src: string, dest: string, body: JsonEvent) => this.#route(src, dest, body) },
     };
     const storage = { disk: new VolatileDisk(), restored: {}, isDurable: false };
-    const host = {
+    const deps = {
       isStrict: true,
       isVirtual: true,
       runsClientCharts: true,
@@ -56,7 +56,7 @@ export class MaelstromCluster {
       },
     };
     const parts = [node, this.#nodes, storage, ports, {}, { steps }] as unknown as CoreParts;
-    const replica = new ProtocolReplica(this.#protocol, host, parts);
+    const replica = new ProtocolReplica(this.#protocol, deps, parts);
     replica.replies.subscribe(({ client, body }) => this.replies.push({ ...(body as JsonEvent), client }));
     this.#replicas.set(node, replica);
     replica.start();

@@ -19,8 +19,8 @@ it.each([
   { type: 'write', key: 'a', value: 1 },
   { type: 'expire_keys', minute: 1 },
 ] as const)('an entry that pauses after its writes violates an invariant: $type', (op) => {
-  const host = { onCheckpoint() {}, endTurn() {}, onFailure() {} };
-  const applied = new AppliedState(new PausingState(new ServedState()), new VolatileDisk(), host);
+  const deps = { onCheckpoint() {}, endTurn() {}, onFailure() {} };
+  const applied = new AppliedState(new PausingState(new ServedState()), new VolatileDisk(), deps);
   const entry = { term: 1, op, origin: { node: 'n1', incarnation: 1, floor: 1 }, number: 1, bytes: 1 };
   expect(() => runToEnd(applied.apply(1, [entry]))).toThrow('never pauses once its writes are visible');
 });

@@ -3,7 +3,7 @@ import type { ExecutorEnding } from '../../../machines/server/executor.machine.t
 import type { Timers } from '../../../src/runtime/ports.ts';
 import { Executor, type ExecutorLink, type Launch } from '../../../src/server/actors/executor/executor.ts';
 import { InProcessExecutor, launchInProcess } from '../../../src/server/actors/executor/in-process.ts';
-import { NO_SANDBOX, type RunnerHost } from '../../../src/server/actors/executor/ports.ts';
+import { NO_SANDBOX, type RunnerDependencies } from '../../../src/server/actors/executor/ports.ts';
 import { ActorTypes } from '../../../src/server/actors/model/actor-types.ts';
 import { splitName } from '../../../src/server/actors/model/record.ts';
 import { toRichJson } from '../../../src/server/actors/model/tagged-json.ts';
@@ -57,7 +57,7 @@ export class MemoryOwner {
   #owner: Owner | null = null;
   readonly #schedule = new Schedule();
   readonly #requests = new Map<string, NonNullable<Loaded['storedResult']>>();
-  readonly #runner: Partial<RunnerHost>;
+  readonly #runner: Partial<RunnerDependencies>;
   #endExecutor: (ending: ExecutorEnding) => void = () => {};
   readonly #ports: Partial<OwnerDependencies>;
   #epoch = 0;
@@ -65,7 +65,7 @@ export class MemoryOwner {
 
   constructor(
     machines: readonly AnyStateMachine[],
-    runner: Partial<RunnerHost> = {},
+    runner: Partial<RunnerDependencies> = {},
     ports: Partial<OwnerDependencies> = {},
   ) {
     this.#ports = ports;

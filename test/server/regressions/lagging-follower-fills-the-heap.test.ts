@@ -43,8 +43,8 @@ it('a backlog stays on disk, also across a restart, and is sent from there', asy
 
 it('a snapshot that pins too many replaced records is aborted', () => {
   const state = createServerState();
-  const host = { maxPinnedBytes: 1000, onCheckpoint() {}, endTurn() {}, onFailure() {} };
-  const applied = new AppliedState(state, new VolatileDisk(), host);
+  const deps = { maxPinnedBytes: 1000, onCheckpoint() {}, endTurn() {}, onFailure() {} };
+  const applied = new AppliedState(state, new VolatileDisk(), deps);
   const { membership } = state;
   const areReadable = Array.from({ length: 20 }, (_, i) => {
     state.apply(i + 1, [{ term: 1, op: null, origin: null, number: 0, bytes: 1 }]);

@@ -91,8 +91,8 @@ it('a follower still reports its progress after its election timeout has expired
     snapshots: { recovering: 0 },
   };
   const replica = { raft: { snapshot: { context } }, state: { appliedIndex: 0 } };
-  const host = { id: 'n3', replica, disk: null, scrubber: {}, nowMs: () => 0 };
-  const monitor = new HealthMonitor(host as unknown as HealthDependencies);
+  const deps = { id: 'n3', replica, disk: null, scrubber: {}, nowMs: () => 0 };
+  const monitor = new HealthMonitor(deps as unknown as HealthDependencies);
   const rates = { receivedBytesPerSecond: 10, writtenBytesPerSecond: 20 };
   const follower = {
     id: 'n3',

@@ -89,8 +89,8 @@ it('polls for timers do not accumulate in a slow store, and none is lost', () =>
   const schedule = new Schedule();
   const polls: Parameters<ActorStore['dueTimers']>[2][] = [];
   const store: Partial<ActorStore> = { dueTimers: (_nowMs, _limit, done) => void polls.push(done) };
-  const host = { timers: simulatedTimers(schedule, (run) => run()), wallMs: () => schedule.nowMs };
-  const poller = new TimerPoller(store as never, host as never, {} as never);
+  const deps = { timers: simulatedTimers(schedule, (run) => run()), wallMs: () => schedule.nowMs };
+  const poller = new TimerPoller(store as never, deps as never, {} as never);
   for (const dueMs of range(10)) {
     poller.pollAt(dueMs);
     schedule.runNext(schedule.nowMs + 1000);

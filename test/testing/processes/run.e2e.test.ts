@@ -38,7 +38,7 @@ function optionsFor(fault: string, more: Partial<RunOptions> = {}): RunOptions {
   };
 }
 
-const host = (interrupted = new AbortController().signal) => ({
+const createDeps = (interrupted = new AbortController().signal) => ({
   nowMs: () => performance.now(),
   logDir,
   interrupted,
@@ -46,7 +46,7 @@ const host = (interrupted = new AbortController().signal) => ({
 });
 
 test('a node that does not respond to init ends the run, with the end of its stderr', async () => {
-  const run = new ProcessRun(optionsFor('deaf', { initTimeoutMs: 3000 }), host());
+  const run = new ProcessRun(optionsFor('deaf', { initTimeoutMs: 3000 }), createDeps());
   await run.start();
   expect(run.load).toBeNull();
   expect(run.findings.kept.map(({ kind, node, text }) => ({ kind, node, text }))).toEqual([
@@ -60,7 +60,7 @@ test('a node that does not respond to init ends the run, with the end of its std
 
 test('a program that does not exist ends the run', async () => {
   const program = { name: 'nothing', file: join(logDir, 'nothing'), args: [] };
-  const run = new ProcessRun(optionsFor('', { program }), host());
+  const run = new ProcessRun(optionsFor('', { program }), createDeps());
   await run.start();
   expect(run.findings.kept[0]?.text).toContain('could not be started: spawn');
 });
@@ -68,7 +68,7 @@ test('a program that does not exist ends the run', async () => {
 test('an interrupt during startup ends the run at once, and reports no node as faulty', async () => {
   const interrupt = new AbortController();
   // The test times out if the run waits for this.
-  const run = new ProcessRun(optionsFor('deaf', { initTimeoutMs: 3_600_000 }), host(interrupt.signal));
+  const run = new ProcessRun(optionsFor('deaf', { initTimeoutMs: 3_600_000 }), createDeps(interrupt.signal));
   const over = run.start();
   await sleep(300);
   interrupt.abort();
@@ -84,7 +84,7 @@ test('a stall of the harness ends neither the load nor a fault, and no request t
     resumedMs = run.sinceStartMs();
   };
   const tell = (_: number, text: string) => text.endsWith('replied to init') && setImmediate(stall);
-  const run: ProcessRun = new ProcessRun(optionsFor('', { nemesis, timeMs: 500 }), { ...host(), tell });
+  const run: ProcessRun = new ProcessRun(optionsFor('', { nemesis, timeMs: 500 }), { ...createDeps(), tell });
   await run.start();
   const { events } = run.recorder;
   const [first] = run.faults;

@@ -15,11 +15,11 @@ import type { InvocationUpdate } from '../step/result.ts';
 import { save } from '../step/save.ts';
 import { formatName, isCurrent } from '../step/step.ts';
 import { CommittedRefs } from './committed-refs.ts';
-import type { RunnerHost } from './ports.ts';
+import type { RunnerDependencies } from './ports.ts';
 import { ProgressEncoder } from './progress.ts';
 import type { AttemptOrder, ExecutorReport } from './protocol.ts';
 
-type AttemptsHost = RunnerHost & {
+type AttemptsDependencies = RunnerDependencies & {
   createContext(epoch: string, token: string): StepContext;
   report(report: ExecutorReport): void;
   /** Queues a call into an actor's user code. */
@@ -62,7 +62,7 @@ const MAX_ERROR_LENGTH = 500;
  * invocation. The node (`Invocations`) decides when each attempt starts and stops.
  */
 export class Attempts {
-  readonly #host: AttemptsHost;
+  readonly #deps: AttemptsDependencies;
   readonly #actors = new Map<string, InvokingActor>();
   readonly #attempts = new Map<number, Attempt>();
   /**
@@ -76,8 +76,8 @@ export class Attempts {
    */
   #lastLocalId = 0;
 
-  constructor(host: AttemptsHost) {
-    this.#host = host;
+  constructor(deps: AttemptsDependencies) {
+    this.#deps = deps;
   }
 
   /**
@@ -90,7 +90,7 @@ export class Attempts {
     const actor = this.#getActor(name);
     const onError = (error: unknown) =>
       this.#reportProblem(name, `has a subscriber that fails: ${describeError(error)}`);
-    if (live !== null) this.#host.enqueue(name, () => actor.refs.advance(live, onError));
+    if (live !== null) this.#deps.enqueue(name, () => actor.refs.advance(live, onError));
     for (const [key, event] of forCallbacks) {
       const attempt = actor.running.get(key);
       if (attempt !== undefined) this.#forward(attempt, event);
@@ -106,7 +106,7 @@ export class Attempts {
   }
 
   start({ row, ...order }: AttemptOrder): void {
-    const { types, tracer } = this.#host;
+    const { types, tracer } = this.#deps;
     const { id, name, child, invocation } = order;
     const actor = this.#getActor(name);
     const source = types.findSource(name, ChildIndex.of(parseDetails(row, name)), child);
@@ -126,9 +126,9 @@ export class Attempts {
     const { name, child } = attempt.order;
     this.#attempts.delete(id);
     if (attempt.actor.running.get(child.key) === attempt) attempt.actor.running.delete(child.key);
-    this.#host.enqueue(name, () => {
+    this.#deps.enqueue(name, () => {
       attempt.outcome ??= 'stopped';
-      this.#host.timers.clear(`timeout ${id}`);
+      this.#deps.timers.clear(`timeout ${id}`);
       try {
         attempt.work?.stop();
       } catch (error) {
@@ -167,7 +167,7 @@ export class Attempts {
   #getActor(name: string): InvokingActor {
     const actor = this.#actors.get(name) ?? {
       refs: new CommittedRefs(),
-      progress: new ProgressEncoder(this.#host.types.codec, (problem) => this.#reportProblem(name, problem)),
+      progress: new ProgressEncoder(this.#deps.types.codec, (problem) => this.#reportProblem(name, problem)),
       running: new Map(),
       bufferedEvents: new Map(),
       failedCallbacks: new Set(),
@@ -183,8 +183,8 @@ export class Attempts {
   #startWork(attempt: Attempt, row: ActorRow): void {
     const { order, actor, source, traced } = attempt;
     const { name, child } = order;
-    const { types, timers } = this.#host;
-    const context = this.#host.createContext(order.epoch, order.token);
+    const { types, timers } = this.#deps;
+    const context = this.#deps.createContext(order.epoch, order.token);
     const sendLater: StepContext['sendLater'] = (sender, from, to, event) => {
       if (attempt.isMuted) return;
       const isOwnResult = source.isPromise && from === child.key && to[1] === child.key;
@@ -214,7 +214,7 @@ export class Attempts {
       attempt.outcome = 'rejected';
       return this.#finish(attempt, { error });
     }
-    if (loaded === undefined) return this.#host.report({ type: 'settled', id: order.id, outcome: 'stopped' });
+    if (loaded === undefined) return this.#deps.report({ type: 'settled', id: order.id, outcome: 'stopped' });
     const { actor: self, logic } = loaded;
     if (source.timeoutMs !== undefined) this.#startTimeout(attempt, source.timeoutMs);
     attempt.work = types.environment.startWork({
@@ -236,12 +236,12 @@ export class Attempts {
 
   #reportProgress({ order, actor, outcome }: Attempt, emitted: AnyEventObject): void {
     if (outcome !== undefined) return;
-    const event = actor.progress.encode(emitted, this.#host.nowMs());
-    if (event !== null) this.#host.report({ type: 'progress', id: order.id, event });
+    const event = actor.progress.encode(emitted, this.#deps.nowMs());
+    if (event !== null) this.#deps.report({ type: 'progress', id: order.id, event });
   }
 
   #upgradeRow(type: ActorType, name: string, row: ActorRow): ActorRow {
-    const { types, wallMs } = this.#host;
+    const { types, wallMs } = this.#deps;
     const cached = this.#upgradedRows.get(row);
     if (cached !== undefined) return cached;
     if (isCurrent(types, name, row)) return row;
@@ -253,7 +253,7 @@ export class Attempts {
   }
 
   #startTimeout(attempt: Attempt, timeoutMs: number): void {
-    const { timers, types } = this.#host;
+    const { timers, types } = this.#deps;
     timers.set(`timeout ${attempt.order.id}`, types.environment.scaleDelay(timeoutMs), () => {
       const error = new Error(`${attempt.source.name} timed out after ${timeoutMs} ms`);
       this.#settle(attempt, { error: Object.assign(error, { name: 'TimeoutError' }) }, 'timeout');
@@ -270,15 +270,15 @@ export class Attempts {
     attempt.outcome = failure;
     attempt.error = result.error;
     const { order, source } = attempt;
-    const retries = Math.min(source.retries ?? 0, this.#host.types.environment.maxRetries);
+    const retries = Math.min(source.retries ?? 0, this.#deps.types.environment.maxRetries);
     if ((order.invocation.failures ?? 0) >= retries) return this.#finish(attempt, result);
-    const captured = new Capture(result.error, this.#host.types.codec);
-    this.#host.enqueue(order.name, () => {
+    const captured = new Capture(result.error, this.#deps.types.codec);
+    this.#deps.enqueue(order.name, () => {
       try {
         const error = captured.restore();
         if (source.retryIf !== undefined && !source.retryIf(error)) return this.#finish(attempt, { error });
         const retriedError = describeError(error).slice(0, MAX_ERROR_LENGTH);
-        this.#host.report({ type: 'settled', id: order.id, outcome: failure, retriedError });
+        this.#deps.report({ type: 'settled', id: order.id, outcome: failure, retriedError });
       } catch (error) {
         this.#finish(attempt, { error });
       }
@@ -288,13 +288,13 @@ export class Attempts {
   #finish(attempt: Attempt, result: InvocationResult): void {
     const { order, actor, outcome = 'stopped', traced } = attempt;
     const { id, name, child, epoch, token } = order;
-    const { sendLater } = this.#host.createContext(epoch, token);
+    const { sendLater } = this.#deps.createContext(epoch, token);
     attempt.isFinal = outcome !== 'timeout';
     if (order.invocation.kind === 'callback' && this.#attempts.has(id)) actor.failedCallbacks.add(child.key);
     sendLater(name, child.key, [name, child.key], endOfInvocation(result), {
       traceparent: traced?.traceparent,
     });
-    this.#host.report({ type: 'settled', id, outcome });
+    this.#deps.report({ type: 'settled', id, outcome });
   }
 
   #forward(attempt: Attempt, event: Capture<AnyEventObject>): void {
@@ -303,7 +303,7 @@ export class Attempts {
 
   /** Queues a call into an attempt's user code. If the call throws, the attempt fails with that error, as in XState. */
   #enqueueCall(attempt: Attempt, call: () => void): void {
-    this.#host.enqueue(attempt.order.name, () => {
+    this.#deps.enqueue(attempt.order.name, () => {
       if (attempt.outcome !== undefined) return;
       try {
         if (attempt.traced === undefined) call();
@@ -315,7 +315,7 @@ export class Attempts {
   }
 
   #reportProblem(actor: string, problem: string): void {
-    this.#host.report({
+    this.#deps.report({
       type: 'notice',
       kind: 'failed actor',
       actor,

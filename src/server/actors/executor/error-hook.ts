@@ -1,7 +1,7 @@
 import { splitName } from '../model/record.ts';
 import { describeError } from '../model/values.ts';
 import type { UserCodeFault } from '../step/step.ts';
-import type { ErrorOrigin, OnError, RunnerHost } from './ports.ts';
+import type { ErrorOrigin, OnError, RunnerDependencies } from './ports.ts';
 
 export function locateError(name: string, event: unknown, suspended: boolean): ErrorOrigin {
   const [type, id] = splitName(name);
@@ -16,7 +16,7 @@ export function faultToError({ reason, stack = '' }: UserCodeFault): Error {
 
 /** Calls the hook after the current batch, under a deadline of its own. No actor is blamed for what it does. */
 export function scheduleErrorHook(
-  { onError, sandbox, defer }: RunnerHost,
+  { onError, sandbox, defer }: RunnerDependencies,
   error: unknown,
   where: ErrorOrigin,
   warn: (text: string) => void,

@@ -13,7 +13,7 @@ import { innerFrames } from '../../../util/format.ts';
 import { TransientMap } from '../../../util/transient-map.ts';
 import type { Notice } from '../../../wire/notice.ts';
 import { formatName } from '../step/step.ts';
-import type { RunnerHost } from './ports.ts';
+import type { RunnerDependencies } from './ports.ts';
 import type { ActorReport, CallResult, Command, ExecutorReport } from './protocol.ts';
 
 /** Starts an executor, which runs the user's code either in a child process or in this process. */
@@ -98,7 +98,11 @@ export class Executor {
   #pingCount = 0;
 
   /** @param timeoutMs the executor is killed if it sends no heartbeat for this long. Calls get at least as long. */
-  constructor(launch: Launch, ports: Pick<RunnerHost, 'timers' | 'defer'>, timeoutMs = EXECUTOR_TIMEOUT_MS) {
+  constructor(
+    launch: Launch,
+    ports: Pick<RunnerDependencies, 'timers' | 'defer'>,
+    timeoutMs = EXECUTOR_TIMEOUT_MS,
+  ) {
     this.#launch = launch;
     this.#timers = ports.timers;
     this.#callTimeoutMs = Math.max(MIN_CALL_TIMEOUT_MS, timeoutMs);

@@ -1,6 +1,6 @@
 import { TICK_MS } from '../../../../machines/server/executor.machine.ts';
 import { Executor, FINISHED, type Launch } from './executor.ts';
-import type { RunnerHost } from './ports.ts';
+import type { RunnerDependencies } from './ports.ts';
 import { Runner } from './runner.ts';
 
 /** The thread counts as blocked if a ping is this late. */
@@ -21,7 +21,7 @@ export class InProcessExecutor extends Executor {
   #lastBlockedMs = Number.NEGATIVE_INFINITY;
   #hasSeenOutage = false;
 
-  constructor(launch: Launch, ports: Pick<RunnerHost, 'timers' | 'defer' | 'nowMs'>) {
+  constructor(launch: Launch, ports: Pick<RunnerDependencies, 'timers' | 'defer' | 'nowMs'>) {
     super(launch, ports);
     this.#nowMs = ports.nowMs;
     this.#lastPingMs = ports.nowMs();
@@ -54,18 +54,21 @@ export class InProcessExecutor extends Executor {
 }
 
 /** Returns a launcher for an executor that runs user code on the node's own thread, without a child process. */
-export function launchInProcess(host: Omit<RunnerHost, 'send'>, onRunner?: (runner: Runner) => void): Launch {
+export function launchInProcess(
+  deps: Omit<RunnerDependencies, 'send'>,
+  onRunner?: (runner: Runner) => void,
+): Launch {
   return (listener) => {
-    const runner = new Runner({ ...host, send: listener.onReports });
+    const runner = new Runner({ ...deps, send: listener.onReports });
     let hasEnded = false;
     const end = () => {
       if (hasEnded) return;
       hasEnded = true;
       runner.close();
-      host.defer(() => listener.onEnd(FINISHED));
+      deps.defer(() => listener.onEnd(FINISHED));
     };
     onRunner?.(runner);
-    host.defer(() => (hasEnded ? undefined : listener.onLoad()));
+    deps.defer(() => (hasEnded ? undefined : listener.onLoad()));
     return {
       send: (commands) => runner.receive(commands),
       ping: listener.onHeartbeat,

@@ -7,7 +7,7 @@ import type { UserCodeFault } from '../step/step.ts';
 import type { ExecutorReport } from './protocol.ts';
 
 /** The dependencies of a `Runner`, the object that runs user code inside the executor. */
-export type RunnerHost = {
+export type RunnerDependencies = {
   readonly types: ActorTypes;
   readonly sandbox: Sandbox;
   /** The time limit for one synchronous call into an invocation. Set only if there is no executor process to kill. */

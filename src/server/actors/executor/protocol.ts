@@ -115,7 +115,7 @@ export type Command =
       readonly fault: UserCodeFault;
       readonly isSuspended: boolean;
     }
-  /** Calls a function of `ActorCalls` or `RunnerHost.calls`. The executor responds with a `return` report. */
+  /** Calls a function of `ActorCalls` or `RunnerDependencies.calls`. The executor responds with a `return` report. */
   | { readonly type: 'call'; readonly id: number; readonly method: string; readonly argument: unknown };
 
 /** The executor's reports about steps and invocations. The node passes them to its current `Owner`. */

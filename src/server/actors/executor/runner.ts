@@ -16,7 +16,7 @@ import { type Cause, formatName, keepEvent, step, type UserCodeFault } from '../
 import { Attempts } from './attempts.ts';
 import { type ActorCalls, createActorCalls } from './calls.ts';
 import { faultToError, locateError, scheduleErrorHook } from './error-hook.ts';
-import type { ErrorOrigin, RunnerHost } from './ports.ts';
+import type { ErrorOrigin, RunnerDependencies } from './ports.ts';
 import type {
   Command,
   ExecutorReport,
@@ -54,7 +54,7 @@ type NoticeReport = Extract<ExecutorReport, { type: 'notice' }>;
 
 /** Executes the node's commands inside the executor: it runs steps, invocations and calls, and reports the results. */
 export class Runner {
-  readonly #host: RunnerHost;
+  readonly #deps: RunnerDependencies;
   readonly #attempts: Attempts;
   /** Events that user code has sent asynchronously, by id. Each is kept until its step has finished. */
   readonly #events = new TransientMap<number, PendingEvent>();
@@ -74,10 +74,10 @@ export class Runner {
   #isFlushDue = false;
   #isClosed = false;
 
-  constructor(host: RunnerHost) {
-    this.#host = host;
+  constructor(deps: RunnerDependencies) {
+    this.#deps = deps;
     this.#attempts = new Attempts({
-      ...host,
+      ...deps,
       createContext: (epoch, token) => this.#createContext(epoch, token),
       report: (report) => this.#report(report),
       enqueue: (actor, run) => {
@@ -90,7 +90,7 @@ export class Runner {
   receive(commands: readonly Command[]): void {
     const wasFlushDue = this.#isFlushDue;
     this.#isFlushDue = true;
-    this.#host.sandbox.isolate(() => {
+    this.#deps.sandbox.isolate(() => {
       for (const command of commands) if (!this.#isClosed) this.#handleCommand(command);
     });
     this.#isFlushDue = wasFlushDue;
@@ -127,7 +127,7 @@ export class Runner {
 
   #reportError(error: unknown, where: ErrorOrigin): void {
     const warn = (text: string) => this.#report({ type: 'notice', kind: 'failed actor', text });
-    scheduleErrorHook(this.#host, error, where, warn, () => this.#halt(''));
+    scheduleErrorHook(this.#deps, error, where, warn, () => this.#halt(''));
   }
 
   /** Sends the results from before an interruption, and ends the runner. Later results could be wrong. */
@@ -135,7 +135,7 @@ export class Runner {
     if (this.#isClosed) return;
     this.#isClosed = true;
     const reports = [...this.#takeNotices(), ...this.#reports.splice(0)];
-    this.#host.send([...reports, { type: 'interrupted', actor }]);
+    this.#deps.send([...reports, { type: 'interrupted', actor }]);
   }
 
   #follow({ name, isInvoking, step: id }: Extract<Command, { type: 'follow' }>): void {
@@ -145,7 +145,7 @@ export class Runner {
 
   /** Runs each actor's steps in order, and reports the results. It stops early once `BATCH_MS` has passed. */
   #runBatch(sequences: readonly StepSequence[], showsEvents: boolean): void {
-    const { sandbox, tracer, nowMs, wallMs } = this.#host;
+    const { sandbox, tracer, nowMs, wallMs } = this.#deps;
     const reports = sequences.map((): StepReport[] => []);
     const beganMs = nowMs();
     let runningActor = '';
@@ -221,7 +221,7 @@ export class Runner {
     if (row === null || member === undefined) return undefined;
     const nextMember = next && this.#findSharable(row, next);
     if (openGroup === undefined && nextMember === undefined) return undefined;
-    const group = openGroup ?? new SharedSave(row, this.#host.nowMs);
+    const group = openGroup ?? new SharedSave(row, this.#deps.nowMs);
     group.members.push(member);
     group.next = nextMember;
     return group;
@@ -245,7 +245,7 @@ export class Runner {
     showsEvents: boolean,
     group: SharedSave | undefined,
   ): StepReport {
-    const { types, tracer, sandbox, nowMs } = this.#host;
+    const { types, tracer, sandbox, nowMs } = this.#deps;
     const beganMs = nowMs();
     sandbox.chargeTo?.('runtime');
     const context = this.#createContext(epoch, order.token, group);
@@ -320,21 +320,21 @@ export class Runner {
     const previousChildren = ChildIndex.of(
       before?.summary.status === 'active' ? parseDetails(before, name) : {},
     );
-    const isSameCode = before !== null && parseDetails(before, name).code === this.#host.types.fingerprint;
+    const isSameCode = before !== null && parseDetails(before, name).code === this.#deps.types.fingerprint;
     const children = ChildIndex.of(parseDetails(after, name));
     const invocations = listInvocations(after, name);
     // New children are stored last. After a deploy, an old child may have become an invocation.
     const firstNew = isSameCode ? invocations.findLastIndex(({ key }) => previousChildren.get(key)) + 1 : 0;
     return new Map(
       invocations.slice(firstNew).map((child) => {
-        const { retryIf: _, ...source } = this.#host.types.findSource(name, children, child);
+        const { retryIf: _, ...source } = this.#deps.types.findSource(name, children, child);
         return [child.key, source];
       }),
     );
   }
 
   #runCall({ id, method, argument }: Extract<Command, { type: 'call' }>): void {
-    const { sandbox, calls, types, wallMs } = this.#host;
+    const { sandbox, calls, types, wallMs } = this.#deps;
     const builtInCalls = createActorCalls(types, {
       ...createIdleContext(wallMs()),
       chargeTo: sandbox.chargeTo,
@@ -359,7 +359,7 @@ export class Runner {
   }
 
   #createContext(epoch: string, token: string, group?: SharedSave): StepContext {
-    const { wallMs, sandbox } = this.#host;
+    const { wallMs, sandbox } = this.#deps;
     return {
       nowMs: wallMs(),
       wallMs,
@@ -379,7 +379,7 @@ export class Runner {
 
   readonly #sendLater: StepContext['sendLater'] = (name, from, to, event, promise) => {
     if (this.#isClosed || (from === null && this.#actionFloods.has(name))) return;
-    const captured = new Capture(event, this.#host.types.codec);
+    const captured = new Capture(event, this.#deps.types.codec);
     if ((this.#eventCounts.get(name) ?? 0) >= MAX_QUEUED_EVENTS) {
       this.#stopFlood(name, from);
       if (from !== null) return;
@@ -471,8 +471,8 @@ export class Runner {
   #flushSoon(): void {
     if (this.#isFlushDue || this.#isClosed) return;
     this.#isFlushDue = true;
-    this.#host.sandbox.isolate(() =>
-      this.#host.defer(() => {
+    this.#deps.sandbox.isolate(() =>
+      this.#deps.defer(() => {
         this.#isFlushDue = false;
         this.#flush();
       }),
@@ -483,14 +483,14 @@ export class Runner {
   #flush(): void {
     if (this.#isClosed) return;
     const reports = [...this.#takeNotices(), ...this.#reports.splice(0, MAX_REPORTS)];
-    if (reports.length > 0) this.#host.send(reports);
+    if (reports.length > 0) this.#deps.send(reports);
     this.#runTasks();
     if (this.#reports.length + this.#tasks.length > 0) this.#flushSoon();
   }
 
   /** Runs queued calls into invocations for up to `ACTOR_SLICE_MS`. The step timeout does not apply to them. */
   #runTasks(): void {
-    const { sandbox, nowMs, invocationTimeoutMs: ms } = this.#host;
+    const { sandbox, nowMs, invocationTimeoutMs: ms } = this.#deps;
     const endMs = nowMs() + ACTOR_SLICE_MS;
     let count = 0;
     let interrupted = null as string | null;

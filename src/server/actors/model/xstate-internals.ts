@@ -64,7 +64,7 @@ type InspectionEvent = {
 };
 
 /** Hooks that intercept the timers, messages and logging of an XState actor system. */
-export type SystemHost = {
+export type SystemHooks = {
   /** Called when an actor is created, before it computes its initial snapshot. */
   onActor(actor: Actor): void;
   /**
@@ -88,7 +88,7 @@ export type SystemHost = {
 };
 
 type System = {
-  host?: SystemHost;
+  hooks?: SystemHooks;
   scheduler: object;
   get(systemId: string): unknown;
   inspect(observer: unknown): unknown;
@@ -100,7 +100,7 @@ type System = {
   findOwn: System['get'];
   _set(systemId: string, actor: Actor): void;
   _unregister(actor: Actor): void;
-  _relay: SystemHost['relay'];
+  _relay: SystemHooks['relay'];
   _sendInspectionEvent(event: InspectionEvent): void;
 };
 
@@ -111,10 +111,10 @@ const PLACEHOLDER_SNAPSHOT: Snapshot = { status: 'active' };
 const PLACEHOLDER_LOGIC = { getInitialSnapshot: () => PLACEHOLDER_SNAPSHOT } as unknown as AnyActorLogic;
 
 /** Creates a new XState actor system and returns its root actor. The root's logic must be set later. */
-export function createRoot(name: string, systemId: string | undefined, host: SystemHost): Actor {
+export function createRoot(name: string, systemId: string | undefined, hooks: SystemHooks): Actor {
   const root = createActor(PLACEHOLDER_LOGIC, {
     ...(systemId !== undefined && { systemId }),
-    logger: (...parts) => host.log(...parts),
+    logger: (...parts) => hooks.log(...parts),
   }) as unknown as Actor;
   identify(root, name, name);
   const { system } = root;
@@ -122,17 +122,17 @@ export function createRoot(name: string, systemId: string | undefined, host: Sys
   // Install the overrides with `Object.assign`. If a function literal is assigned directly to a property, V8 allocates
   // it in the old generation, and the closure would keep the step's objects in memory until the next major GC.
   const overrides: Partial<System> = {
-    host,
+    hooks,
     getOwn: system.getAll,
     findOwn: get,
-    get: (systemId) => get(systemId) ?? host.find(systemId),
-    _relay: (source, target, event) => host.relay(source, target, event),
+    get: (systemId) => get(systemId) ?? hooks.find(systemId),
+    _relay: (source, target, event) => hooks.relay(source, target, event),
     _sendInspectionEvent({ type, actorRef, action, snapshot, _transitions = [] }) {
-      if (type === '@xstate.actor') host.onActor(actorRef);
-      else if (action?.type === 'xstate.sendTo') host.onSendTo(actorRef.ref, action.params?.to);
-      else if (action?.type === 'xstate.stopChild') host.onStopChild();
+      if (type === '@xstate.actor') hooks.onActor(actorRef);
+      else if (action?.type === 'xstate.sendTo') hooks.onSendTo(actorRef.ref, action.params?.to);
+      else if (action?.type === 'xstate.stopChild') hooks.onStopChild();
       else if (type === '@xstate.microstep') {
-        host.onMicrostep(
+        hooks.onMicrostep(
           actorRef,
           _transitions.some(({ target, actions }) => target !== undefined || actions.length > 0),
         );
@@ -140,9 +140,9 @@ export function createRoot(name: string, systemId: string | undefined, host: Sys
       }
     },
     scheduler: {
-      schedule: (...given: Parameters<SystemHost['schedule']>) => host.schedule(...given),
-      cancel: (source: Actor, id: unknown) => host.cancel(source, String(id)),
-      cancelAll: (source: Actor) => host.cancel(source),
+      schedule: (...given: Parameters<SystemHooks['schedule']>) => hooks.schedule(...given),
+      cancel: (source: Actor, id: unknown) => hooks.cancel(source, String(id)),
+      cancelAll: (source: Actor) => hooks.cancel(source),
     },
   };
   Object.assign(system, overrides);
@@ -185,7 +185,7 @@ export function redirectSystem(
     getAll: listAll,
     get(systemId) {
       const all = listAll();
-      return Object.hasOwn(all, systemId) ? all[systemId] : system.host?.find(systemId);
+      return Object.hasOwn(all, systemId) ? all[systemId] : system.hooks?.find(systemId);
     },
     inspect: refuse('system.inspect'),
     getSnapshot: refuse('system.getSnapshot'),
@@ -293,9 +293,9 @@ export function register(child: Actor, systemId: string): void {
   child.system._set(systemId, child);
 }
 
-/** Returns the `SystemHost` of an actor's system, or undefined if `value` is not an actor in a `createRoot` system. */
-export function hostOf(value: object): SystemHost | undefined {
-  return Object.hasOwn(value, '_parent') ? (value as Partial<Actor>).system?.host : undefined;
+/** Returns the `SystemHooks` of an actor's system, or undefined if `value` is not an actor in a `createRoot` system. */
+export function hooksOf(value: object): SystemHooks | undefined {
+  return Object.hasOwn(value, '_parent') ? (value as Partial<Actor>).system?.hooks : undefined;
 }
 
 export function identify(actor: Actor, id: string, sessionId: string): void {
@@ -556,12 +556,12 @@ export function withoutWork(
 /** A handle to a running invocation. Both methods propagate exceptions from user code. */
 export type Work = { receive(event: AnyEventObject): void; stop(): void };
 
-/** Starts an invoked child's asynchronous work. Any events that it sends are passed to `SystemHost.relay`. */
+/** Starts an invoked child's asynchronous work. Any events that it sends are passed to `SystemHooks.relay`. */
 export function startWork(actor: Actor, logic: AnyActorLogic): Work {
   const scope = actor._actorScope as never;
   logic.start?.(actor._snapshot, scope);
   return {
-    receive: (event) => void logic.transition(actor._snapshot, actor.system.host?.withOwnRefs(event), scope),
+    receive: (event) => void logic.transition(actor._snapshot, actor.system.hooks?.withOwnRefs(event), scope),
     stop() {
       const before = actor._snapshot;
       actor._snapshot = { ...before, status: 'stopped' };

@@ -149,7 +149,7 @@ const UNREAD_LOGIC = {
  * invocations or messaging other top-level actors, it records these effects so that they can be committed first.
  * `restore.ts` loads it, and `save.ts` saves it.
  */
-export class LiveActor implements xstate.SystemHost, Refs {
+export class LiveActor implements xstate.SystemHooks, Refs {
   readonly types: ActorTypes;
   readonly type: ActorType;
   readonly name: string;
@@ -526,8 +526,10 @@ export class LiveActor implements xstate.SystemHost, Refs {
         `it sends an event to ${String(value)}, which is not an actor ref; system.get('type/id') gives one`,
       );
     if (ADDRESS in value) return value[ADDRESS] as never;
-    const host = xstate.hostOf(value);
-    return host instanceof LiveActor ? (host.#addressOfKey(host.keyOf(value as Actor)) as never) : undefined;
+    const hooks = xstate.hooksOf(value);
+    return hooks instanceof LiveActor
+      ? (hooks.#addressOfKey(hooks.keyOf(value as Actor)) as never)
+      : undefined;
   }
 
   /** See `Refs.labels`. */

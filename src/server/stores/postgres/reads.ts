@@ -42,7 +42,7 @@ type Reads = Pick<
   ActorService,
   'read' | 'readRow' | 'history' | 'list' | 'counts' | 'messages' | 'hasElsewhere' | 'findDeletion'
 >;
-type ReadHost = Pick<OwnerDependencies, 'types' | 'executor' | 'hasOtherCode'>;
+type ReadDependencies = Pick<OwnerDependencies, 'types' | 'executor' | 'hasOtherCode'>;
 /**
  * A row returned by the SQL function `read_actors`. If the actor does not exist, the columns of `actor_rows` are null.
  */
@@ -72,7 +72,7 @@ export function asUnavailable(error: unknown): never {
  * the actor. Writes are acknowledged only after they commit, so these reads are linearizable while the lease holds.
  * @param read runs a SELECT, and fails if this worker has no lease
  */
-export function openReads(database: Database, read: Query, host: ReadHost): Reads {
+export function openReads(database: Database, read: Query, deps: ReadDependencies): Reads {
   const query = <Row>(text: string, ...values: unknown[]) => read<Row>(text, values).catch(asUnavailable);
 
   return {
@@ -82,7 +82,7 @@ export function openReads(database: Database, read: Query, host: ReadHost): Read
       return types.map((type) => known.has(type));
     }),
 
-    ...openActorReads(database, read, host),
+    ...openActorReads(database, read, deps),
 
     async history(type, id, { after, limit }) {
       type Row = {
@@ -122,7 +122,7 @@ export function openReads(database: Database, read: Query, host: ReadHost): Read
         await readGroups(query, type, filter),
         filter,
       ];
-      const actorType = host.types.get(type)!;
+      const actorType = deps.types.get(type)!;
       if (where !== undefined)
         return lookUp(query, actorType, { ...filter, where }, { after, limit, withRows }, groups);
       const [, afterMs = 0, afterId = ''] =
@@ -205,7 +205,11 @@ function openDeletionRead(query: Select): Reads['findDeletion'] {
   return async (type, id, after) => (await find({ name: nameOf(type, id), after })).index ?? 0;
 }
 
-function openActorReads(database: Database, read: Query, host: ReadHost): Pick<Reads, 'read' | 'readRow'> {
+function openActorReads(
+  database: Database,
+  read: Query,
+  deps: ReadDependencies,
+): Pick<Reads, 'read' | 'readRow'> {
   const find = inBatches((names: readonly string[]) =>
     database
       .rows<Found>(
@@ -233,9 +237,9 @@ function openActorReads(database: Database, read: Query, host: ReadHost): Pick<R
     });
     if (found.listing === null) return responseWith(ABSENT);
     const row = decodeRowColumns(found);
-    const actor = await new Promise<Shown | StepRefusal>((resolve) => showActor(host, name, row, resolve));
+    const actor = await new Promise<Shown | StepRefusal>((resolve) => showActor(deps, name, row, resolve));
     if ('code' in actor) return { outcome: actor, index: null };
-    if (actor.fault !== undefined && host.hasOtherCode?.(type))
+    if (actor.fault !== undefined && deps.hasOtherCode?.(type))
       return { outcome: buildDeployError(actor.fault), index: null };
     return responseWith(buildReadOutcome(actor, { index: found.index, sinceMs: found.since_ms }, wallMs()));
   };

@@ -2,7 +2,7 @@ import type { Claim } from '../../../../machines/server/ownership.machine.ts';
 import { monotonicMs, NamedTimers, pause } from '../../../host/clock.ts';
 import { type Database, DatabaseFailure, type Query, underLease } from './database.ts';
 
-export type SessionHost = {
+export type SessionDependencies = {
   readonly database: Database;
   readonly leaseMs: number;
   /** Called at most once, when the session is lost, for example because its lease has expired. */
@@ -35,17 +35,17 @@ export class Session {
   confirmedIndex: number;
   hasCommitted = false;
   isClosed = false;
-  readonly #host: SessionHost;
+  readonly #deps: SessionDependencies;
   #leaseEndMs = 0;
 
   /** @param sentMs when the worker sent the statement that created the session, on the monotonic clock */
-  constructor(id: string, index: number, sentMs: number, host: SessionHost) {
+  constructor(id: string, index: number, sentMs: number, deps: SessionDependencies) {
     this.id = id;
-    this.database = host.database;
-    this.query = underLease(host.database.query, id);
-    this.read = underLease(host.database.read, id);
+    this.database = deps.database;
+    this.query = underLease(deps.database.query, id);
+    this.read = underLease(deps.database.read, id);
     this.confirmedIndex = index;
-    this.#host = host;
+    this.#deps = deps;
     this.#extend(sentMs);
   }
 
@@ -79,7 +79,7 @@ export class Session {
       failure = error;
     }
     if (this.isClosed) throw CLOSED;
-    this.#host.onStatement(failure);
+    this.#deps.onStatement(failure);
     if (failure !== null) onFailure?.(failure);
     return result;
   }
@@ -94,7 +94,7 @@ export class Session {
     statement: (patience: number) => Promise<T>,
     onFailure?: (failure: DatabaseFailure) => void,
   ): Promise<T> {
-    const { leaseMs } = this.#host;
+    const { leaseMs } = this.#deps;
     let [endMs, patience] = [monotonicMs() + leaseMs, 1];
     const noteFailure = (failure: DatabaseFailure) => {
       if (failure.isTimeout)
@@ -141,7 +141,7 @@ export class Session {
     doubt: { isInDoubt: boolean },
     leastPatience = 1,
   ): Promise<void> {
-    const fence = [this.id, this.#host.leaseMs, this.confirmedIndex, latest, ...splitClaims(claims)];
+    const fence = [this.id, this.#deps.leaseMs, this.confirmedIndex, latest, ...splitClaims(claims)];
     let wasInDoubt = false;
     await this.callAndRenew(
       async (patience) => {
@@ -177,7 +177,7 @@ export class Session {
   }
 
   #extend(sentMs: number): void {
-    const { leaseMs, onLost } = this.#host;
+    const { leaseMs, onLost } = this.#deps;
     this.#leaseEndMs = Math.max(this.#leaseEndMs, sentMs + leaseMs);
     this.timers.set('lease', this.#leaseEndMs - monotonicMs(), () =>
       onLost(`it could not renew its lease within ${leaseMs} ms`),
@@ -185,7 +185,7 @@ export class Session {
   }
 
   #lose(reason: string): never {
-    if (!this.isClosed) this.#host.onLost(reason);
+    if (!this.isClosed) this.#deps.onLost(reason);
     throw CLOSED;
   }
 }

@@ -33,7 +33,7 @@ import {
 import type { Session } from './session.ts';
 
 /** The callbacks that a `PostgresStore` needs from the worker that created it. */
-export type StoreHost = {
+export type StoreDependencies = {
   /** Called after a batch of actor writes has been committed. `ms` is the duration of the commit. */
   onCommit(changes: readonly ActorChange[], ms: number): void;
   /** Called after a commit that added outbox messages for partitions that this worker does not own. */
@@ -140,7 +140,7 @@ const MARGIN_BYTES = 64;
  */
 export class PostgresStore implements ActorStore {
   readonly #session: Session;
-  readonly #host: StoreHost;
+  readonly #deps: StoreDependencies;
   readonly #partitions = new Map<number, Partition>();
   /** The actors currently in use, by name. Idle actors move to `#cache`, from which they can be evicted. */
   readonly #open = new TransientMap<string, Entry>();
@@ -173,9 +173,9 @@ export class PostgresStore implements ActorStore {
    */
   readonly ackedBelow = new Map<string, number>();
 
-  constructor(session: Session, host: StoreHost) {
+  constructor(session: Session, deps: StoreDependencies) {
     this.#session = session;
-    this.#host = host;
+    this.#deps = deps;
     this.#latestIndex = session.confirmedIndex;
   }
 
@@ -191,7 +191,7 @@ export class PostgresStore implements ActorStore {
         this.#cache.set(name, { ...entry, bytes: bytes + MARGIN_BYTES }, { size: bytes + MARGIN_BYTES });
       this.#open.delete(name);
     },
-    isFull: (name: string) => this.#host.isFull(name),
+    isFull: (name: string) => this.#deps.isFull(name),
     scanMailbox: (name: string, done: () => void) => {
       this.#mailboxScans.push({ name, done });
       this.fetchMessages();
@@ -483,7 +483,7 @@ export class PostgresStore implements ActorStore {
     valuesFor: (bytes: number) => readonly unknown[],
   ): Promise<Row[]> {
     const { database, query } = this.#session;
-    const size = this.#host.sizes.reads;
+    const size = this.#deps.sizes.reads;
     return this.#session.retry((patience) =>
       size.measure(
         () => database.rows<Row>(name, valuesFor(size.bytes), query, patience),
@@ -501,7 +501,7 @@ export class PostgresStore implements ActorStore {
     const isFull =
       last === undefined ||
       last.changes.length >= MAX_BATCH_CHANGES ||
-      last.bytes >= this.#host.sizes.commits.bytes;
+      last.bytes >= this.#deps.sizes.commits.bytes;
     if (!isFull && last.firstIndex + last.changes.length === index) return last;
     const batch: Batch = {
       writes: new RowWrites(),
@@ -525,7 +525,7 @@ export class PostgresStore implements ActorStore {
     // session's partition numbers, so that no other session writes to the same rows.
     const [shard = 0] = this.#partitions.keys();
     const beganMs = monotonicMs();
-    const size = this.#host.sizes.commits;
+    const size = this.#deps.sizes.commits;
     // A batch cannot be split, because an earlier attempt may still commit it. So a large one gets more time.
     const patience = Math.max(1, bytes / size.bytes / SIZES_PER_TIMEOUT);
     const latest = firstIndex + changes.length - 1;
@@ -551,8 +551,8 @@ export class PostgresStore implements ActorStore {
       receivers.delete(number);
       this.fetchMessages();
     }
-    if (receivers.size > 0) this.#host.onSent(receivers);
-    this.#host.onCommit(changes, ms);
+    if (receivers.size > 0) this.#deps.onSent(receivers);
+    this.#deps.onCommit(changes, ms);
   }
 
   /**

@@ -25,7 +25,7 @@ import { type Database, DatabaseFailure, type Query } from './database.ts';
 import { DatabaseClock } from './database-clock.ts';
 import { PARTITIONS, partitionOf } from './rows.ts';
 import { Session, splitClaims } from './session.ts';
-import { PostgresStore, type StoreHost } from './store.ts';
+import { PostgresStore, type StoreDependencies } from './store.ts';
 import { startSweeping } from './sweeper.ts';
 
 /**
@@ -141,7 +141,7 @@ export class Worker {
   readonly clock = new DatabaseClock();
   readonly #code: CodeFingerprints;
   readonly #options: WorkerOptions;
-  readonly #sizes: StoreHost['sizes'];
+  readonly #sizes: StoreDependencies['sizes'];
   readonly #chart = new ChartActor('ownership', stepper);
   readonly #timers = new NamedTimers();
   readonly #stopped = new ReplaySubject<void>(1);
@@ -482,7 +482,7 @@ export class Worker {
       isFull: (name) => this.#fullMailboxes.has(name),
       sizes: this.#sizes,
     });
-    const host = {
+    const deps = {
       ...this.#options,
       timers: session.timers,
       wallMs,
@@ -491,7 +491,7 @@ export class Worker {
       observer: () => null,
       wake: () => this.#wake(),
     };
-    return { session, store, owner: new Owner(store, host) };
+    return { session, store, owner: new Owner(store, deps) };
   }
 
   #wake(): void {

@@ -204,7 +204,7 @@ it.each([
   const timers = simulatedTimers(schedule, (run) => run());
   const ports = { timers, defer: (run: () => void) => void schedule.after(0, run) };
   const calls = { hang: () => new Promise(() => {}) };
-  const host = {
+  const deps = {
     ...ports,
     types: new ActorTypes([]),
     sandbox: NO_SANDBOX,
@@ -213,7 +213,7 @@ it.each([
     wallMs: () => 0,
   };
   const results: unknown[] = [];
-  new Executor(launchInProcess(host), ports, timeoutMs).call('hang', null, (result) => results.push(result));
+  new Executor(launchInProcess(deps), ports, timeoutMs).call('hang', null, (result) => results.push(result));
   while (schedule.runNext(limitMs - 1000));
   expect(results).toEqual([]);
   while (schedule.runNext(limitMs + 1000));

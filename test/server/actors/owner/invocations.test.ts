@@ -1,7 +1,7 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { type AnyStateMachine, assign, createMachine, fromCallback, fromPromise, setup } from 'xstate';
-import type { RunnerHost } from '../../../../src/server/actors/executor/ports.ts';
+import type { RunnerDependencies } from '../../../../src/server/actors/executor/ports.ts';
 import { ActorTypes } from '../../../../src/server/actors/model/actor-types.ts';
 import { listInvocations } from '../../../../src/server/actors/model/record.ts';
 import type { SourceOptions } from '../../../../src/server/actors/model/sources.ts';
@@ -22,7 +22,7 @@ type Call = {
 function services(
   sources: { [name: string]: SourceOptions } = {},
   maxPromises?: number,
-  runner: Partial<RunnerHost> = {},
+  runner: Partial<RunnerDependencies> = {},
 ) {
   const calls: Call[] = [];
   const listeners: string[] = [];

@@ -63,7 +63,7 @@ describe('requests', () => {
     );
   });
 
-  it('runs no more steps per turn than its host allows, and requests another turn for the rest', async () => {
+  it('runs no more steps per turn than its limit allows, and requests another turn for the rest', async () => {
     const { work } = Owner.prototype;
     const left: number[] = [];
     const spy = vi.spyOn(Owner.prototype, 'work').mockImplementation(function (this: Owner) {

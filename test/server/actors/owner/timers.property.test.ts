@@ -31,14 +31,14 @@ class PolledActors {
         schedule.after(storeLatencyMs, () => done(names, nextMs));
       },
     };
-    const host = { timers: simulatedTimers(schedule, (run) => run()), wallMs: () => schedule.nowMs };
+    const deps = { timers: simulatedTimers(schedule, (run) => run()), wallMs: () => schedule.nowMs };
     const queue = {
       submit: (name: string, { untilMs }: { untilMs: number }) => {
         this.jobs.push({ name, untilMs, isBlocked: false });
         return true;
       },
     };
-    this.#poller = new TimerPoller(store as never, host as never, queue as never);
+    this.#poller = new TimerPoller(store as never, deps as never, queue as never);
   }
 
   addDueTimer(name: string): void {

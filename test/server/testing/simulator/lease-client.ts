@@ -27,7 +27,7 @@ const RELEASE_SHARE = 0.3;
 type Outcome = StoreResponse['outcome'];
 
 /** What the clients of a run share. */
-export type LeaseClientHost = {
+export type LeaseClientDependencies = {
   readonly schedule: Schedule;
   readonly prng: Prng;
   /** The nodes that accept connections now. */
@@ -53,7 +53,7 @@ export class LeaseClient {
   askedMs: number | null = null;
   /** How often it has connected to a node. */
   connections = 0;
-  readonly #host: LeaseClientHost;
+  readonly #deps: LeaseClientDependencies;
   readonly #firstLease: number;
   /** The create revision of each key in the lock's queue, according to the watch. */
   readonly #queue = new Map<string, number>();
@@ -71,10 +71,10 @@ export class LeaseClient {
   #isStopped = false;
 
   /** @param number distinguishes the clients of a run, from 1 */
-  constructor(number: number, host: LeaseClientHost) {
+  constructor(number: number, deps: LeaseClientDependencies) {
     this.name = `client ${number}`;
     this.#firstLease = number * 1e9;
-    this.#host = host;
+    this.#deps = deps;
     this.#continueLater();
   }
 
@@ -85,7 +85,7 @@ export class LeaseClient {
 
   /** Whether its lease cannot have expired yet. */
   get trustsLease(): boolean {
-    return this.#host.schedule.nowMs < this.#renewedMs + TTL_MS;
+    return this.#deps.schedule.nowMs < this.#renewedMs + TTL_MS;
   }
 
   get holdsLock(): boolean {
@@ -104,7 +104,7 @@ export class LeaseClient {
   /** Notices that its node has crashed, which resets the connection. Call it often. */
   checkConnection(): void {
     const node = this.#connection?.node;
-    if (node !== undefined && !this.#host.listNodes().includes(node)) this.#disconnect();
+    if (node !== undefined && !this.#deps.listNodes().includes(node)) this.#disconnect();
   }
 
   get #lease(): string {
@@ -112,7 +112,7 @@ export class LeaseClient {
   }
 
   #continueLater(): void {
-    const { schedule, prng } = this.#host;
+    const { schedule, prng } = this.#deps;
     schedule.after(prng.between(...PAUSE_MS), () => {
       this.checkConnection();
       if (this.#connection === null) this.#connect();
@@ -122,7 +122,7 @@ export class LeaseClient {
   }
 
   #sendNext(): void {
-    const { schedule, prng } = this.#host;
+    const { schedule, prng } = this.#deps;
     const id = this.#lease;
     if (this.#phase === 'holding' && prng.chance(RELEASE_SHARE)) this.#phase = 'revoking';
     if (this.#phase === 'granting') return this.#grant(id);
@@ -167,7 +167,7 @@ export class LeaseClient {
 
   #loseLease(): void {
     invariant(!this.trustsLease, 'a lease lasts for its TTL after a renewal', () => ({ lease: this.#lease }));
-    this.#host.onLostLease(this);
+    this.#deps.onLostLease(this);
     this.#beginRound();
   }
 
@@ -176,13 +176,13 @@ export class LeaseClient {
     if (this.#phase !== 'waiting' || own === undefined) return;
     if (own > Math.min(...this.#queue.values())) return;
     this.#phase = 'holding';
-    this.#host.onLock(this);
+    this.#deps.onLock(this);
   }
 
   /** @param done gets a result, or the verdict that a lease exists or does not. After another error, the client moves */
   #ask(op: ClientOperation, done: (outcome: Outcome, sentMs: number) => void): void {
     const connection = this.#connection!;
-    const { schedule, onResponse } = this.#host;
+    const { schedule, onResponse } = this.#deps;
     const sentMs = schedule.nowMs;
     this.askedMs = sentMs;
     const take = (response: StoreResponse) => {
@@ -198,7 +198,7 @@ export class LeaseClient {
   }
 
   #connect(): void {
-    const { schedule, prng, listNodes } = this.#host;
+    const { schedule, prng, listNodes } = this.#deps;
     const nodes = listNodes();
     const node = nodes.length === 0 ? null : prng.pick(nodes);
     if (node === null || findStreamObstacle(node) !== null) return;

@@ -17,7 +17,7 @@ import { LogRun } from '../../../../src/testing/simulator/stores/log-run.ts';
 import type { Figure } from '../../../../src/testing/workloads/workload.ts';
 import type { TraceSink } from '../../../../src/trace/format.ts';
 import { counted } from '../../../../src/util/format.ts';
-import { LeaseClient, type LeaseClientHost } from './lease-client.ts';
+import { LeaseClient, type LeaseClientDependencies } from './lease-client.ts';
 import { MEMBER_FAULTS } from './member-faults.ts';
 import { ServedReferenceState } from './served-reference.ts';
 
@@ -73,7 +73,7 @@ export class ServedRun extends LogRun {
 
   protected override *beforeClients(): Phase {
     yield* super.beforeClients();
-    const host: LeaseClientHost = {
+    const deps: LeaseClientDependencies = {
       schedule: this.schedule,
       prng: this.prng.fork(),
       listNodes: () => this.cluster.hosts.flatMap((one) => nodeOf(one) ?? []),
@@ -86,7 +86,7 @@ export class ServedRun extends LogRun {
         })),
     };
     for (let number = 1; number <= this.options.nodes; number += 1)
-      this.#leaseClients.push(new LeaseClient(number, host));
+      this.#leaseClients.push(new LeaseClient(number, deps));
     this.#checkRegularly();
   }
 
