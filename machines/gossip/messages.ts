@@ -40,7 +40,7 @@ export type Metadata = {
 export type SigningKeys = { readonly [name: string]: string };
 
 /** Consecutive events of one node: those that the clock `to` includes, and the clock `from` does not. */
-export type Span = { readonly from: VersionVector; readonly to: VersionVector };
+export type EventRange = { readonly from: VersionVector; readonly to: VersionVector };
 
 /** The state of a node as a whole. */
 export type Summary = {
@@ -106,7 +106,7 @@ export type GossipMessage = LinkFields &
     | {
         readonly type: 'gossip.push';
         readonly items: readonly PackedItem[];
-        readonly span?: Span;
+        readonly span?: EventRange;
         readonly receipt?: number;
       }
     /** The sender has the items of the push with this `receipt` on its disk. */

@@ -136,17 +136,18 @@ export function refusal(request: ClusterRequest, { status, header, body }: RawRe
 }
 
 /** Errors of Node that occur before anything was sent: there is no server, or its certificate is wrong. */
-const UNSENT = /^(?:ECONNREFUSED|ENOTFOUND|EAI_AGAIN|UND_ERR_CONNECT_TIMEOUT|.*(?:CERT|SIGNATURE).*)$/;
-const UNTRUSTED = /SELF_SIGNED|UNABLE_TO_/;
+const NOT_SENT_REASONS =
+  /^(?:ECONNREFUSED|ENOTFOUND|EAI_AGAIN|UND_ERR_CONNECT_TIMEOUT|.*(?:CERT|SIGNATURE).*)$/;
+const UNTRUSTED_CA_REASONS = /SELF_SIGNED|UNABLE_TO_/;
 
 /** Interprets an error of `fetch`, which has Node's error as its `cause`. */
 export function networkFailure(request: ClusterRequest, error: unknown): FailedAttempt {
   const { code, message } = (causeOf(error) ?? {}) as { readonly code?: unknown; readonly message?: unknown };
   const name = String(code);
-  const isCertain = request.method === 'GET' || UNSENT.test(name);
+  const isCertain = request.method === 'GET' || NOT_SENT_REASONS.test(name);
   let reason = String(message || error);
   if (name === 'ECONNREFUSED') reason = 'no server is listening at that address; `actorum serve` starts one';
-  if (UNTRUSTED.test(name))
+  if (UNTRUSTED_CA_REASONS.test(name))
     reason += '; start this program with NODE_EXTRA_CA_CERTS=ca.pem, the CA of the nodes';
   return { reason, applied: isCertain ? false : 'unknown', isTransient: true };
 }

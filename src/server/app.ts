@@ -252,7 +252,7 @@ function addRoutes(routes: RouteContext, backend: Backend, add: () => void) {
       const { types, executor } = routes.actors;
       const schemas = await callExecutor(executor, 'describeSchemas', undefined);
       if (schemas.failure !== undefined)
-        throw new Error(`the schemas cannot be described: ${schemas.failure}`);
+        throw new Error(`cannot convert the actors' schemas to JSON Schema: ${schemas.failure}`);
       return (await import('./http/openapi.ts')).buildDocument(
         served,
         types,

@@ -4,12 +4,12 @@ import type { Item, PackedItem } from '../../../machines/conflict-store/items.ts
 import { type GossipEffect, gossipMachine } from '../../../machines/gossip/gossip.machine.ts';
 import {
   type Content,
+  type EventRange,
   type Findings,
   type GossipMessage,
   isNothing,
   type MessageOf,
   type Metadata,
-  type Span,
   type Summary,
 } from '../../../machines/gossip/messages.ts';
 import { type Json, sameJson } from '../../../machines/json.ts';
@@ -107,8 +107,8 @@ type Peer = {
   mergedDigest: string | null;
   /** The time at which the peer's latest message was accepted; null before the first. */
   lastHeardMs: number | null;
-  /** The span of the peer's latest events that have arrived in pushes without a gap. */
-  pushedSpan: Span | null;
+  /** The range of the peer's latest events that have arrived in pushes without a gap. */
+  pushedRange: EventRange | null;
   /** The sync that is in progress. */
   sync: PeerSync | null;
   /** The time at which the latest complete sync started. */
@@ -157,7 +157,7 @@ export class Gossip {
   /** The number of items from peers that this node has corrected with `pushCorrection`. */
   #correctionCount = 0;
   /** The latest events of this node whose items are all in `#changedItems`. */
-  #issuedSpan: Span | null = null;
+  #issuedRange: EventRange | null = null;
   /** The receipt that the push in progress asks for. */
   #receipt: number | null = null;
   #epoch: number;
@@ -280,7 +280,7 @@ export class Gossip {
       epochView: [],
       mergedDigest: null,
       lastHeardMs: null,
-      pushedSpan: null,
+      pushedRange: null,
       sync: null,
       syncedAtMs: Number.NEGATIVE_INFINITY,
       needsUrgentSync: false,
@@ -343,7 +343,7 @@ export class Gossip {
   }
 
   /**
-   * Pushes the earlier changes of this turn if a write may not fit in their message. A push that is split has no span, so
+   * Pushes the earlier changes of this turn if a write may not fit in their message. A split push has no range, so
    * sessions would have to wait for a sync.
    * @param bytes the size of the request. Half of the message remains for versions and siblings
    */
@@ -354,11 +354,11 @@ export class Gossip {
   }
 
   /** Records that this node has issued an event. The next push tells the peers, so that their clocks include it at once. */
-  recordOwnEvent({ from, to }: Span): void {
+  recordOwnEvent({ from, to }: EventRange): void {
     this.clock.advance(to);
     // The changes of a merge are not pushed, nor are those of a node without peers.
     const isPushed = !this.#isMerging && this.#peers.size > 0;
-    this.#issuedSpan = isPushed ? { from: this.#issuedSpan?.from ?? from, to } : null;
+    this.#issuedRange = isPushed ? { from: this.#issuedRange?.from ?? from, to } : null;
   }
 
   /** Pushes an item that a merge has changed, as if the change were this node's own. */
@@ -381,14 +381,14 @@ export class Gossip {
     if (this.#changedItems.size === 0) return;
     const chunks = this.#splitIntoMessages(this.#changedItems);
     this.#changedItems.clear();
-    // One of several messages may be lost, so none of them may claim the whole span of events.
-    if (chunks.length > 1) this.#issuedSpan = null;
+    // One of several messages may be lost, so none of them may claim the whole range of events.
+    if (chunks.length > 1) this.#issuedRange = null;
     for (const items of chunks) {
       this.#receipt = this.receipts.isWaiting ? this.receipts.request(items.map(([id]) => id)) : null;
       for (const peer of this.#peers.values())
         if (this.#replicatesTo(peer)) emit(peer.actor.inbox, { type: 'items.changed', items });
     }
-    this.#issuedSpan = null;
+    this.#issuedRange = null;
   }
 
   #splitIntoMessages(items: Iterable<readonly [id: string, item: Item]>): PackedItem[][] {
@@ -535,18 +535,18 @@ export class Gossip {
 
   /** Advances the clock by the events of a push. After a gap, it does not advance until a sync has closed the gap. */
   #handlePush(peer: Peer, message: MessageOf<'gossip.push'>): void {
-    const { span } = message;
-    const isInClock = span !== undefined && this.#continuesClock(peer, span);
+    const { span: range } = message;
+    const isInClock = range !== undefined && this.#continuesClock(peer, range);
     this.#merge(message);
-    if (isInClock) this.clock.advance(span.to);
+    if (isInClock) this.clock.advance(range.to);
   }
 
-  /** Records the span of a push, and returns whether this node has all earlier events of the peer. */
-  #continuesClock(peer: Peer, span: Span): boolean {
-    const { pushedSpan } = peer;
-    const isContiguous = pushedSpan !== null && sameJson(pushedSpan.to, span.from);
-    peer.pushedSpan = isContiguous ? { from: pushedSpan.from, to: span.to } : span;
-    return this.clock.covers(this.clock.vector, peer.pushedSpan.from);
+  /** Records the range of a push, and returns whether this node has all earlier events of the peer. */
+  #continuesClock(peer: Peer, range: EventRange): boolean {
+    const { pushedRange } = peer;
+    const isContiguous = pushedRange !== null && sameJson(pushedRange.to, range.from);
+    peer.pushedRange = isContiguous ? { from: pushedRange.from, to: range.to } : range;
+    return this.clock.covers(this.clock.vector, peer.pushedRange.from);
   }
 
   #handleResponse(peer: Peer, message: MessageOf<'gossip.differ'>): void {
@@ -663,7 +663,7 @@ export class Gossip {
         return this.#send(peer, {
           type: 'gossip.push',
           items: effect.items,
-          ...(this.#issuedSpan && { span: this.#issuedSpan }),
+          ...(this.#issuedRange && { span: this.#issuedRange }),
           ...(this.#receipt !== null && { receipt: this.#receipt }),
         });
       case 'open':

@@ -6,7 +6,7 @@ import { actorPathOf, change, type Refused, RICH, request, useAction, usePolled 
 import { ageText, localTimeText } from './clock.ts';
 import { Create, Replace, Send } from './forms.tsx';
 import { fieldsOf } from './history.ts';
-import { marked } from './kinds.ts';
+import { inlineTypeTags } from './kinds.ts';
 import { Problem, Sheet, Status, statesText, useDrawing } from './parts.tsx';
 import { listLink } from './places.ts';
 import type { ActorResponse, Chart, DeadLetterFields } from './responses.ts';
@@ -25,11 +25,14 @@ type Loaded = {
 
 async function load(path: string, signal: AbortSignal, before: Loaded | undefined): Promise<Loaded> {
   let absent: DeadLetterFields = {};
-  const actor = await request<ActorResponse>(path, { ...RICH, signal }).then(marked, (error: Refused) => {
-    if (error.status !== 404) throw error;
-    absent = error.body;
-    return null;
-  });
+  const actor = await request<ActorResponse>(path, { ...RICH, signal }).then(
+    inlineTypeTags,
+    (error: Refused) => {
+      if (error.status !== 404) throw error;
+      absent = error.body;
+      return null;
+    },
+  );
   const known = before?.steps ?? [];
   if (actor === null) return { actor, steps: [], absent };
   if (actor.index === before?.actor?.index && before.problem === undefined) return { actor, steps: known };

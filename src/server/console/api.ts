@@ -6,7 +6,7 @@ import { RICH_JSON } from '../../client/wire/rich-json.ts';
 import { abortable } from '../../util/abort.ts';
 import { messageOf } from '../../util/format.ts';
 import { setClock } from './clock.ts';
-import { unmarked } from './kinds.ts';
+import { extractTypeTags } from './kinds.ts';
 import { encoded } from './places.ts';
 import type { Register } from './responses.ts';
 
@@ -76,13 +76,16 @@ export async function request<T>(path: string, options: Options = {}): Promise<T
   );
 }
 
-/** Sends a change. Its body may have the marks of `marked`. @param ifIndex only if this is still the latest step of the actor */
+/**
+ * Sends a change. Its body may have the tags of `inlineTypeTags`.
+ * @param ifIndex only if this is still the latest step of the actor
+ */
 export function change<T>(method: string, path: string, body?: unknown, ifIndex?: number): Promise<T> {
   const headers = {
     ...(ifIndex !== undefined && { 'if-match': `"${ifIndex}"` }),
     ...(body !== undefined && { 'content-type': RICH_JSON }),
   };
-  const content = body === undefined ? {} : { body: JSON.stringify(unmarked(body as Json)) };
+  const content = body === undefined ? {} : { body: JSON.stringify(extractTypeTags(body as Json)) };
   return request<T>(path, { method, headers, ...content }).finally(() => changes.next());
 }
 

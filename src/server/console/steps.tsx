@@ -6,7 +6,7 @@ import { shortened } from '../../util/format.ts';
 import { actorPathOf, RICH, request, useAction } from './api.ts';
 import { localTimeText } from './clock.ts';
 import { changesOf, pathText, testOf, type ValueChange } from './history.ts';
-import { marked } from './kinds.ts';
+import { inlineTypeTags } from './kinds.ts';
 import { Problem, Sheet, statesText } from './parts.tsx';
 import type { ListPage, SentStep } from './responses.ts';
 
@@ -31,7 +31,7 @@ async function* pagesOf(path: string, after: number, options: Parameters<typeof 
 export async function withLaterSteps(path: string, known: readonly ShownStep[], signal: AbortSignal) {
   let steps: readonly (SentStep | ShownStep)[] = known;
   for await (const { items, truncated } of pagesOf(path, known.at(-1)?.index ?? 0, { ...RICH, signal })) {
-    const later = items.map((step) => ({ ...marked(step), event: marked(step.event) }));
+    const later = items.map((step) => ({ ...inlineTypeTags(step), event: inlineTypeTags(step.event) }));
     // After a gap, or a new actor with the same id, the earlier steps do not lead to these.
     steps = [...(truncated || items[0]?.cause === 'create' ? [] : steps), ...later].slice(-MAX_SHOWN);
   }

@@ -17,7 +17,7 @@ export type Fault<P extends ParameterValue = ParameterValue> = {
   /** What it does to its nodes while it lasts; absent if they go on running. */
   readonly stops?: 'down' | 'paused';
   /** The parameter after the name, as in `loss:0.05` or `kill:leader`; null if there is none. */
-  readonly parameter: Words | Range | null;
+  readonly parameter: KeywordParameter | NumericParameter | null;
   /** Whether the parameter can also name nodes or roles, as in `kill:n2`. `inject` then gets null, and `targets`. */
   readonly takesTargets?: true;
   /** How many times a second it is injected by default. Null if it lasts for the whole run, or has a trigger. */
@@ -76,10 +76,10 @@ export type Fault<P extends ParameterValue = ParameterValue> = {
 export type ParameterValue = string | number | null;
 
 /** The words that a parameter can be, each with its explanation. */
-export type Words = { readonly words: { readonly [word: string]: string } };
+export type KeywordParameter = { readonly words: { readonly [word: string]: string } };
 
 /** The numbers that a parameter can be, and its default. */
-export type Range = {
+export type NumericParameter = {
   readonly unit: string;
   readonly min: number;
   readonly max: number;

@@ -12,8 +12,8 @@ export type Body = {
   readonly [field: string]: unknown;
 };
 
-/** Checkers and reports walk values recursively. */
-const MAX_LEVELS = 1000;
+/** The maximum nesting depth. Deeper values would overflow the checkers' stack. */
+const MAX_DEPTH = 1000;
 
 /** A string, or a bracket outside of strings. */
 const TOKENS = /"[^"\\]*(?:\\.[^"\\]*)*"|[{}[\]]/gs;
@@ -30,13 +30,13 @@ export type ParsedLine = {
  * @returns the message, or a sentence that says what is wrong with it
  */
 export function readMessage(line: string): ParsedLine | { readonly problem: string } {
-  const { value, text, oddity } = parsed(line);
+  const { value, text, oddity } = parseLeniently(line);
   if (value === undefined)
     return { problem: `wrote a line that is not JSON: ${truncated(line)} (write logs to stderr)` };
   const problem =
-    line.length > 2 * MAX_LEVELS && isDeeper(value, MAX_LEVELS)
-      ? `wrote JSON that is nested deeper than ${MAX_LEVELS} levels`
-      : problemOf(value);
+    line.length > 2 * MAX_DEPTH && isDeeper(value, MAX_DEPTH)
+      ? `wrote JSON that is nested deeper than ${MAX_DEPTH} levels`
+      : findEnvelopeProblem(value);
   if (problem !== undefined) return { problem: `${problem}: ${truncated(line)}` };
   const message = value as MaelstromMessage;
   if (typeof message.body.type === 'string') return { message, text, oddity };
@@ -45,10 +45,10 @@ export function readMessage(line: string): ParsedLine | { readonly problem: stri
 }
 
 /** Maelstrom's parser, Cheshire, takes raw control characters in strings, and stops after the first value. */
-function parsed(line: string): Omit<ParsedLine, 'message'> & { readonly value: unknown } {
+function parseLeniently(line: string): Omit<ParsedLine, 'message'> & { readonly value: unknown } {
   const value = parseJson(line);
   if (value !== undefined || !line.trimStart().startsWith('{')) return { value, text: line };
-  const end = outerTokens(line).find(({ 0: token }) => token === '}')?.index ?? line.length;
+  const end = listOuterTokens(line).find(({ 0: token }) => token === '}')?.index ?? line.length;
   const text = line
     .slice(0, end + 1)
     .replace(TOKENS, (token) => token.replace(/[^ -\uffff]/g, (raw) => JSON.stringify(raw).slice(1, -1)));
@@ -60,7 +60,7 @@ function parsed(line: string): Omit<ParsedLine, 'message'> & { readonly value: u
 }
 
 /** The strings directly within the outermost object of a text, and the bracket that closes this object. */
-function outerTokens(text: string): RegExpExecArray[] {
+function listOuterTokens(text: string): RegExpExecArray[] {
   let depth = 0;
   return [...text.matchAll(TOKENS)].filter(({ 0: token }) => {
     if (token.startsWith('"')) return depth === 1;
@@ -75,7 +75,7 @@ function outerTokens(text: string): RegExpExecArray[] {
  * @param hasId whether the sender wrote an `id`, which is replaced
  */
 export function withId(text: string, id: number, hasId: boolean): string {
-  for (const { 0: token, index } of hasId ? outerTokens(text) : []) {
+  for (const { 0: token, index } of hasId ? listOuterTokens(text) : []) {
     const rest = text.slice(index + token.length);
     if (/^\s*:/.test(rest) && fromJson(token) === 'id')
       return `${text.slice(0, index)}"id":${id}${rest.replace(/^[^,}]*/, '')}`;
@@ -88,7 +88,7 @@ function isDeeper(value: unknown, levels: number): boolean {
   return levels === 0 || Object.values(value).some((part) => isDeeper(part, levels - 1));
 }
 
-function problemOf(message: unknown): string | undefined {
+function findEnvelopeProblem(message: unknown): string | undefined {
   if (!isFields(message)) return 'wrote a line that is JSON but not a message';
   for (const field in message) {
     if (field === 'src' || field === 'dest' || field === 'body' || field === 'id') continue;

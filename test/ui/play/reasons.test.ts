@@ -2,7 +2,7 @@ import { readdirSync, readFileSync } from 'node:fs';
 import { expect, it } from 'vitest';
 import type { AnyStateNode } from 'xstate';
 import { raftMachine } from '../../../machines/raft/raft.machine.ts';
-import { guardPassageOf, type Passage, passageOf } from '../../../src/ui/play/code.ts';
+import { findGuardSource, findTransitionSource, type Passage } from '../../../src/ui/play/code.ts';
 import { playground } from '../../../src/ui/play/link.ts';
 import { type Rule, ruleOf, sentenceOf } from '../../../src/ui/play/reasons.ts';
 import { SENTENCES } from '../../../src/ui/play/sentences.ts';
@@ -32,15 +32,15 @@ it('has a sentence for every transition of the raft chart, and no others', () =>
 });
 
 it('finds the lines of every transition, and of its guard', () => {
-  expect(new Set(RULES.map((rule) => JSON.stringify(passageOf(rule, SOURCES)))).size).toBeGreaterThan(
-    RULES.length - 3,
-  );
+  expect(
+    new Set(RULES.map((rule) => JSON.stringify(findTransitionSource(rule, SOURCES)))).size,
+  ).toBeGreaterThan(RULES.length - 3);
   for (const rule of RULES) {
-    const text = textOf(passageOf(rule, SOURCES));
+    const text = textOf(findTransitionSource(rule, SOURCES));
     expect(text, JSON.stringify(rule)).toMatch(/\{.*\}\]?,$/s);
     if (rule.guard === '') continue;
     expect(text).toContain(`guard: '${rule.guard}'`);
-    expect(textOf(guardPassageOf(rule.guard, SOURCES)), rule.guard).toMatch(
+    expect(textOf(findGuardSource(rule.guard, SOURCES)), rule.guard).toMatch(
       /export function .*\n\}$|: guard\(.*\),$/s,
     );
   }

@@ -1,6 +1,6 @@
 import { useLayoutEffect, useRef, useState } from 'preact/hooks';
 import { replayCommand } from '../../../testing/simulator/options.ts';
-import { guardPassageOf, type Passage, passageOf, type Sources } from '../code.ts';
+import { findGuardSource, findTransitionSource, type Passage, type Sources } from '../code.ts';
 import { addressOf, type Props } from './view.ts';
 
 /** The files of machines/raft/, from the build. */
@@ -29,9 +29,9 @@ export function Dialog({ game: { session }, view: { dialog }, setView }: Props) 
               This is the correct code. src/testing/simulator/planted-bugs.ts has the planted bug.
             </p>
           ) : null}
-          <Code title="The transition" passage={passageOf(rule, RAFT_SOURCES)} margin={3} />
+          <Code title="The transition" passage={findTransitionSource(rule, RAFT_SOURCES)} margin={3} />
           {rule.guard === '' ? null : (
-            <Code title="Its condition" passage={guardPassageOf(rule.guard, RAFT_SOURCES)} margin={0} />
+            <Code title="Its condition" passage={findGuardSource(rule.guard, RAFT_SOURCES)} margin={0} />
           )}
         </>
       )}
