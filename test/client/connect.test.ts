@@ -342,10 +342,10 @@ test('a timeout says why the node is not ready', async () => {
   expect((await errorOf(client({ fetch }).get('x'))).message).toContain(' ms (n1 has no leader)');
 });
 
-describe('options that are an instance', () => {
+describe('a client whose options are a class instance', () => {
   const fetch = async () => Response.json({ index: 1, items: [], next: null, changed: 1, refused: [] });
 
-  test('may have other fields of any name in a read', async () => {
+  test('ignores unknown fields in a read', async () => {
     const options = new (class {
       deadlineMs = 1000;
       lifetime = 60;
@@ -365,7 +365,7 @@ describe('options that are an instance', () => {
     await expect(list.delete({ all: true })).rejects.toThrow('there is no option "lifetime"');
   });
 
-  test('are the receiver of their methods', async () => {
+  test('calls option callbacks with the options object as `this`', async () => {
     const [settings, bulk] = [
       { fetch, token: vi.fn(() => 'secret') },
       { all: true, onProgress: vi.fn() },

@@ -19,16 +19,16 @@ import { load } from '../../ui/charts/exports.ts';
 import { player } from '../../ui/charts/player.ts';
 import { lamp, lampModel } from './toys.ts';
 
-describe('paths', () => {
-  it.each([undefined, lamp.config, { machine: lamp.config }])('need a machine (%#)', (subject) => {
+describe('pathsOf', () => {
+  it.each([undefined, lamp.config, { machine: lamp.config }])('needs a machine (%#)', (subject) => {
     expect(() => pathsOf(subject as never)).toThrow('pathsOf got no machine');
   });
 
-  it('refuse options in a second argument, whose events would not be tried', () => {
+  it('refuses options in a second argument, whose events would not be tried', () => {
     expect(() => pathsOf(lamp, { events: lampModel.events } as never)).toThrow('pathsOf takes one argument');
   });
 
-  it('reach every state, and take every event from there', () => {
+  it('reaches every state, and takes every event from there', () => {
     const { states, paths } = pathsOf({ ...lampModel, all: true });
     // Off, on with the light 10 or 6, and broken with each light. A lamp that is dimmed to 0 is off.
     const ends = new Set(
@@ -52,8 +52,8 @@ describe('paths', () => {
   });
 });
 
-describe('the paths of a machine with actors and delays', () => {
-  it('contain delays and the ends of actors, without running any of them', () => {
+describe('pathsOf with actors and delays', () => {
+  it('includes delays and actor completions, without running any of them', () => {
     const started: string[] = [];
     const track = (name: string) => void started.push(name);
     const machine = setup({
@@ -96,7 +96,7 @@ describe('the paths of a machine with actors and delays', () => {
   });
 
   // The traversal of `xstate/graph` does not end for such a machine (statelyai/xstate#812).
-  it('say so, and name the field, if a counter of the machine has no end', () => {
+  it('reports the context field that grows without bound', () => {
     const machine = createMachine({
       context: { name: 'constant', count: 0 },
       on: { ADD: { actions: assign({ count: ({ context }) => context.count + 1 }) } },
@@ -109,7 +109,7 @@ describe('the paths of a machine with actors and delays', () => {
     expect(bounded.paths.at(-1)!.name).toMatch(/^(ADD, ){20}… 60 more …(, ADD){20}$/);
   });
 
-  it('are complete if the machine has exactly `maxStates` states, and end early if a list grows', () => {
+  it('finishes if the machine has exactly `maxStates` states, and stops early if a list grows', () => {
     const machine = createMachine({
       context: { items: [] as string[] },
       on: { ADD: { actions: assign({ items: ({ context }) => [...context.items, 'x'.repeat(100)] }) } },
@@ -125,7 +125,7 @@ describe('the paths of a machine with actors and delays', () => {
     expect(pathsOf(machine).states).toBeLessThan(1000);
   });
 
-  it('tell apart states that differ only in their children, or in private fields', () => {
+  it('distinguishes states that differ only in their children, or in private fields', () => {
     const worker = createMachine({
       entry: spawnChild(createMachine({}), { id: 'worker' }),
       on: { stop: { actions: stopChild('worker') }, ping: { actions: sendTo('worker', { type: 'ping' }) } },
@@ -152,7 +152,7 @@ describe('the paths of a machine with actors and delays', () => {
     expect(pathsOf(counter).states).toBe(5);
   });
 
-  it('find an actor by its systemId in later steps', () => {
+  it('finds an actor by its systemId in later steps', () => {
     const machine = createMachine({
       context: { logger: '' },
       invoke: { id: 'log', src: createMachine({}), systemId: 'logger' },
@@ -164,7 +164,7 @@ describe('the paths of a machine with actors and delays', () => {
     ]);
   });
 
-  it('take routes, as do the coverage, the mutants and the export', () => {
+  it('follows routes, as do the coverage, the mutants and the export', () => {
     const machine = createMachine({
       initial: 'a',
       after: { 10: '.a' },
@@ -179,7 +179,7 @@ describe('the paths of a machine with actors and delays', () => {
     expect(pathsOf(load(xstateSourceOf(modelOf({ machine })))).unreached).toEqual([]);
   });
 
-  it('contain the events that only a wildcard takes, and the results of spawned actors', () => {
+  it('includes the events that only a wildcard takes, and the results of spawned actors', () => {
     const machine = createMachine({
       initial: 'a',
       states: {
@@ -195,7 +195,7 @@ describe('the paths of a machine with actors and delays', () => {
     expect(lastOf(pathsOf({ machine, events: [{ type: 'press', key: 'x' }] }))).toBe('real');
   });
 
-  it('report a state with a guarded eventless transition, unless it is a choice that they pass through', () => {
+  it('reports a state with a guarded eventless transition, unless it is a choice that a path passes through', () => {
     const machine = createMachine({
       context: { votes: 0 },
       initial: 'follower',
@@ -213,7 +213,7 @@ describe('the paths of a machine with actors and delays', () => {
     expect(pathsOf(machine).unreached).toEqual(['candidate']);
   });
 
-  it('contain what actors return', () => {
+  it('includes the outputs of actors', () => {
     const machine = createMachine({
       context: { size: 0 },
       initial: 'a',
@@ -235,7 +235,7 @@ describe('the paths of a machine with actors and delays', () => {
     expect(paths.map(({ state }) => state.context?.size)).toEqual([2, 3]);
   });
 
-  it('use the examples of events that have data, and other events without data', () => {
+  it('uses the examples of events that have data, and other events without data', () => {
     const machine = setup({
       types: { events: {} as { type: 'name'; text: string } | { type: 'skip' } },
     }).createMachine({
@@ -254,7 +254,7 @@ describe('the paths of a machine with actors and delays', () => {
     ]);
   });
 
-  it('report which states they do not reach with the examples', () => {
+  it('reports which states it does not reach with the examples', () => {
     const machine = setup({
       types: { events: {} as { type: 'change'; text?: string } | { type: 'submit' } },
     }).createMachine({
@@ -288,7 +288,7 @@ describe('the paths of a machine with actors and delays', () => {
     expect(unreached).toEqual([]);
   });
 
-  it('are real only with the input of the machine', () => {
+  it('needs the input of the machine to produce real paths', () => {
     const machine = setup({
       types: { input: {} as { items: string[] }, context: {} as { count: number } },
       // Only the pure functions of XState store an error of the start instead of throwing it.
@@ -303,7 +303,7 @@ describe('the paths of a machine with actors and delays', () => {
     expect(kindsOf(pathsOf({ machine, inputs: [{ items: [] }] }))).toEqual(['real', 'real']);
   });
 
-  it('cover every feature that XState has', () => {
+  it('covers every feature that XState has', () => {
     const { paths } = pathsOf(player);
     const coverage = new Coverage(player);
     for (const path of paths) takePath(path, coverage, () => () => {});
