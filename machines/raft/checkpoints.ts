@@ -14,37 +14,44 @@ import type { Checkpoint } from './types.ts';
 type ContextPatch = Partial<RaftContext>;
 const NO_EFFECTS: readonly RaftEffect[] = [];
 
-/**
- * How much log a leader keeps for a follower that is down: one entry for every `itemsPerEntry` items of the state, and
- * at most `retainedShare` of `retainedBytes`. Sending that log is much cheaper than sending a snapshot. The limit grows
- * with the state, because the snapshot of a small state is cheap anyway.
- */
-const OFFLINE_FOLLOWER_RETENTION = { itemsPerEntry: 20, retainedShare: 1 / 4 } as const;
+/** The log may grow to this share of the state's size before a checkpoint (thesis section 5.1.2). */
+const LOG_SHARE = 1 / 5;
 
 /** Limits the number of retained entries, because each one takes a few bytes of memory even after it is evicted. */
 const MAX_RETAINED_ENTRIES = 1_000_000;
 
+/**
+ * The factor by which the size of the state lengthens the interval between checkpoints; at least 1. Scattered writes
+ * make a checkpoint rewrite much of the state, so a fixed interval would make each write cost more as the state grows.
+ */
+export function intervalFactor({ settings, snapshots }: Pick<RaftContext, 'settings' | 'snapshots'>): number {
+  return Math.max(1, (LOG_SHARE * snapshots.stateBytes) / settings.checkpointBytes);
+}
+
+/** The length of the log from the latest checkpoint to `index`, in multiples of the interval of a small state. */
+export function countIntervals(
+  { checkpointEntries, checkpointBytes }: RaftContext['settings'],
+  { checkpoint, appliedBytes }: Snapshots,
+  index: number,
+): number {
+  const entries = index - (checkpoint === null ? 0 : checkpoint.index);
+  return entries <= 0 ? 0 : Math.max(entries / checkpointEntries, appliedBytes / checkpointBytes);
+}
+
 /** Whether enough was applied since the latest checkpoint. Only one checkpoint is written at a time. */
 function isCheckpointDue(
   settings: RaftContext['settings'],
-  { checkpoint, checkpointing, appliedBytes }: Snapshots,
+  snapshots: Snapshots,
   commitIndex: number,
 ): boolean {
-  if (checkpointing !== null) return false;
-  const entries = commitIndex - (checkpoint === null ? 0 : checkpoint.index);
-  return entries > 0 && (entries >= settings.checkpointEntries || appliedBytes >= settings.checkpointBytes);
+  if (snapshots.checkpointing !== null) return false;
+  const intervals = countIntervals(settings, snapshots, commitIndex);
+  return snapshots.isRequested ? intervals > 0 : intervals >= intervalFactor({ settings, snapshots });
 }
 
 /** The checkpoint of the state at `index`. */
 function checkpointAt(log: Log, memberships: RaftContext['memberships'], index: number): Checkpoint {
   return { index, term: termAt(log, index), membership: membershipAt(memberships, index) };
-}
-
-function beginCheckpoint(
-  { checkpoint, incoming, recovering }: Snapshots,
-  checkpointing: Checkpoint,
-): Snapshots {
-  return { checkpoint, checkpointing, appliedBytes: 0, incoming, recovering };
 }
 
 /**
@@ -61,7 +68,10 @@ export function planCheckpoint(
   if (!isCheckpointDue(context.settings, snapshotsAfterApply, commitIndex))
     return { snapshots: snapshotsAfterApply, due: null };
   const due = checkpointAt(log, memberships, commitIndex);
-  return { snapshots: beginCheckpoint(snapshotsAfterApply, due), due };
+  return {
+    snapshots: { ...snapshotsAfterApply, checkpointing: due, appliedBytes: 0, isRequested: false },
+    due,
+  };
 }
 
 /** Counts the bytes of the entries that are applied next, up to `through`. */
@@ -70,14 +80,14 @@ export function addAppliedBytes(context: RaftContext, through: number, log = con
   let bytes = 0;
   for (let index = commitIndex + 1; index <= through; index += 1) bytes += entryAt(log, index).bytes;
   if (bytes === 0) return snapshots;
-  const { checkpoint, checkpointing, appliedBytes, incoming, recovering } = snapshots;
-  return { checkpoint, checkpointing, appliedBytes: appliedBytes + bytes, incoming, recovering };
+  const { checkpoint, checkpointing, stateBytes, isRequested, incoming, recovering } = snapshots;
+  const appliedBytes = snapshots.appliedBytes + bytes;
+  return { checkpoint, checkpointing, stateBytes, appliedBytes, isRequested, incoming, recovering };
 }
 
 /** Makes the next checkpoint due, however little was applied since the last one. */
-export function hastenCheckpoint({ settings, snapshots }: RaftContext): ContextPatch {
-  const appliedBytes = Math.max(snapshots.appliedBytes, settings.checkpointBytes);
-  return { snapshots: { ...snapshots, appliedBytes } };
+export function hastenCheckpoint({ snapshots }: RaftContext): ContextPatch {
+  return { snapshots: { ...snapshots, isRequested: true } };
 }
 
 /** Gives up the pending checkpoint, and makes the next one due. */
@@ -109,7 +119,12 @@ export function compactLog(
   const retained = compact(log, through);
   const isCompacted = through > log.base.index;
   return {
-    snapshots: { ...snapshots, checkpoint: checkpointing, checkpointing: null },
+    snapshots: {
+      ...snapshots,
+      checkpoint: checkpointing,
+      checkpointing: null,
+      stateBytes: event.stateBytes ?? 0,
+    },
     log: event.freeBytes === undefined ? retained : evict(retained, tailStart - 1),
     memberships: isCompacted ? sinceBase(memberships, through) : memberships,
     decided: decide({ compactThrough: isCompacted ? through : 0 }),
@@ -123,40 +138,38 @@ export function persistCompaction({ log, decided }: RaftContext): readonly RaftE
 
 /**
  * The last entry to truncate when there is a checkpoint at `index`. A tail before it stays, so that a follower that
- * is slightly behind needs no snapshot. A leader also keeps, within limits, what its followers need: the
- * entries after their match index, or after the snapshot that they are receiving. For a checkpoint at 100 and a
- * follower with 70 entries:
+ * is slightly behind needs no snapshot. A leader also keeps each follower's backlog while it is smaller than the
+ * snapshot that would replace it, and the disk has room. That of a follower that responds, or is receiving a
+ * snapshot, may reach `retainedBytes` with any state. For a checkpoint at 100 and a follower with 70 entries:
  *
  *     1 … 70       71 … 90            91 … 100    101 …
  *     truncated    for the follower   tail        not in the checkpoint
  *                  only on disk
  */
 function compactionPoint(
-  { log, settings, progress }: RaftContext,
-  event: EventOf<RaftEvent, 'checkpoint.durable'>,
+  { log, settings: { retainedBytes }, progress }: RaftContext,
+  { index, stateBytes = 0, freeBytes = retainedBytes }: EventOf<RaftEvent, 'checkpoint.durable'>,
   tailStart: number,
 ): number {
-  const { index, items = 0, isFreeingSpace = false, freeBytes = settings.retainedBytes } = event;
-  const retainedBytes = Math.min(settings.retainedBytes, freeBytes);
   let firstRetained = tailStart;
-  for (const { active, wasActive, grace, match, snapshot } of Object.values(progress)) {
-    const firstMissing = (snapshot === null ? match : snapshot.checkpoint.index) + 1;
+  for (const follower of Object.values(progress)) {
+    const firstMissing = findBacklogStart(log, follower);
     if (firstMissing >= firstRetained) continue;
-    // A backlog has the data that is being freed. A follower would store all of it again during the replay.
-    const hasGrace = grace > 0 && (!isFreeingSpace || wasActive || snapshot !== null);
-    if (isFreeingSpace && !active && !hasGrace) continue;
-    const lowestRetainable =
-      active || hasGrace
-        ? findTailStart(log, index, MAX_RETAINED_ENTRIES, retainedBytes)
-        : findTailStart(
-            log,
-            index,
-            Math.floor(items / OFFLINE_FOLLOWER_RETENTION.itemsPerEntry),
-            OFFLINE_FOLLOWER_RETENTION.retainedShare * retainedBytes,
-          );
-    if (firstMissing >= lowestRetainable) firstRetained = firstMissing;
+    const isCatchingUp = follower.active || follower.wasActive || follower.snapshot !== null;
+    const maxBytes = Math.min(freeBytes, Math.max(stateBytes, isCatchingUp ? retainedBytes : 0));
+    if (firstMissing >= findTailStart(log, index, MAX_RETAINED_ENTRIES, maxBytes))
+      firstRetained = firstMissing;
   }
   return firstRetained - 1;
+}
+
+/**
+ * The first entry that a follower needs. One that has not responded to this leader, such as the previous leader during
+ * its reboot, may need any entry, unless the log has been truncated beyond the point of the election.
+ */
+function findBacklogStart(log: Log, { snapshot, match, next }: Progress): number {
+  if (snapshot !== null) return snapshot.checkpoint.index + 1;
+  return match === 0 ? Math.min(next, log.base.index + 1) : match + 1;
 }
 
 /**

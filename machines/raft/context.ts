@@ -188,8 +188,12 @@ export type Snapshots = {
   readonly checkpoint: Checkpoint | null;
   /** The checkpoint that is being written; null for none. */
   readonly checkpointing: Checkpoint | null;
+  /** The size of the state in the latest checkpoint that this node has written; 0 if unknown. */
+  readonly stateBytes: number;
   /** The bytes of the entries that were applied since the latest checkpoint was started. */
   readonly appliedBytes: number;
+  /** Whether the next checkpoint is due before its interval is over. */
+  readonly isRequested: boolean;
   /** The snapshot that this node is receiving; null for none. */
   readonly incoming: IncomingSnapshot | null;
   /**
@@ -271,6 +275,8 @@ export type RestoredState = {
   readonly entries: readonly Entry[];
   /** The latest durable checkpoint; null only if the base is 0. Its index is in the log, or is the base. */
   readonly checkpoint: Checkpoint | null;
+  /** The size of the state in that checkpoint. Default: 0. */
+  readonly stateBytes?: number;
   /** The snapshot that the node was receiving; null for none. */
   readonly incoming: IncomingSnapshot | null;
   /** The node had lost entries, and has not got all of them back. */
@@ -322,7 +328,9 @@ export function createRaftContext({ input }: { input: RaftInput }): RaftContext 
     snapshots: {
       checkpoint: restored?.checkpoint ?? null,
       checkpointing: null,
+      stateBytes: restored?.stateBytes ?? 0,
       appliedBytes: 0,
+      isRequested: false,
       incoming: restored?.incoming ?? null,
       recovering: mayLackEntries(input) ? Math.max(1, incarnation) : 0,
     },

@@ -143,6 +143,8 @@ export type SnapshotRequest = Header & {
   readonly next: string | null;
   /** The round of reads that waits for a majority; 0 for none. */
   readonly round: number;
+  /** The other members have this checkpoint, and form a quorum. So the follower may discard its old state to make room. */
+  readonly mayDiscard?: true;
 };
 
 /** The response to a SnapshotRequest, sent once the chunk is durable. */
@@ -305,18 +307,17 @@ export type RaftEvent =
     }
   /** The log is durable up to its entry at `index`, which is of `term`. */
   | { readonly type: 'log.durable'; readonly index: number; readonly term: number }
-  /** The node needs a checkpoint soon, because only a checkpoint frees the disk space of deleted data. */
+  /** The node needs a checkpoint soon, to free the disk space of deleted data, or the memory of changes. */
   | { readonly type: 'checkpoint.requested' }
   /**
-   * The checkpoint at `index` is durable. The more `items` it has, the more log a leader keeps for a follower that is
-   * down. With `isFreeingSpace` it keeps none, and a silent follower counts as down sooner. With `freeBytes`, the node
-   * has a disk with that much space. The log for followers is then limited to it, and evicted from memory.
+   * The checkpoint at `index` is durable. The more `stateBytes` it has, the longer the log may grow until the next one,
+   * and the more of it a leader keeps for a follower that is down. With `freeBytes`, the node has a disk with that much
+   * space. The log for followers is then limited to it, and evicted from memory.
    */
   | {
       readonly type: 'checkpoint.durable';
       readonly index: number;
-      readonly items?: number;
-      readonly isFreeingSpace?: boolean;
+      readonly stateBytes?: number;
       readonly freeBytes?: number;
     }
   /** The checkpoint at `index` was not written, because the disk has no space for it. */
@@ -380,6 +381,7 @@ export type RaftEffect =
       readonly round: number;
       readonly checkpoint: Checkpoint;
       readonly after: string | null;
+      readonly mayDiscard?: true;
     }
   /** `to` gets no more chunks, so the reader of its checkpoint can be closed. */
   | { readonly type: 'snapshot.end'; readonly to: string }

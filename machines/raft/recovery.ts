@@ -13,7 +13,7 @@ import { copyProgress, createProgress } from './progress.ts';
 
 /**
  * What happens when a node has lost log entries that it had acknowledged: it was started without its data directory, or
- * with an old copy. It has also forgotten its votes. So it could help to elect a leader that lacks committed entries.
+ * with an old copy, or has discarded them for a snapshot. It may also have forgotten its votes. So it could help to elect a leader that lacks committed entries.
  *
  * The rule: such a node is *recovering*. It does not vote, and the leader does not count it. The leader appends an entry
  * when it learns of the loss. The node counts again when the other members have committed this entry, and the node has
@@ -32,10 +32,11 @@ export function isRecovering({ snapshots }: Pick<RaftContext, 'snapshots'>): boo
 
 /**
  * Whether this node may vote or campaign. A recovering node may not, except in the first election of a cluster, in
- * which its log and the candidate's are both empty.
+ * which its log and the candidate's are both empty. A part of a snapshot shows that the cluster is not new.
  */
 export function mayParticipate(context: RaftContext, candidateLastIndex: number): boolean {
-  return !isRecovering(context) || (candidateLastIndex === 0 && lastIndex(context.log) === 0);
+  if (!isRecovering(context)) return true;
+  return candidateLastIndex === 0 && lastIndex(context.log) === 0 && context.snapshots.incoming === null;
 }
 
 /** A node that takes part in the first election of a cluster has lost nothing, and counts from then on. */

@@ -21,20 +21,23 @@ export type RaftSettings = {
    * commits.
    */
   readonly promotionLagEntries: number;
-  /** A checkpoint is due once this many entries have been applied since the last one. */
+  /**
+   * A checkpoint is due once this many entries have been applied since the last one. A state of more than five times
+   * `checkpointBytes` raises both limits in proportion.
+   */
   readonly checkpointEntries: number;
   /** A checkpoint is also due once this many bytes of entries have been applied. */
   readonly checkpointBytes: number;
   /** The maximum number of entries to keep before a checkpoint, for followers that are slightly behind. */
   readonly trailingEntries: number;
   /**
-   * The maximum size of the log that a leader retains before its checkpoint, for followers that are catching up. A
-   * follower that needs more gets the latest snapshot instead, so the log stays bounded.
+   * The size of the log that a leader may retain before its checkpoint for followers that are catching up, even if the
+   * state is smaller. A node without a disk never retains more.
    */
   readonly retainedBytes: number;
   /**
-   * How many consecutive quorum checks a follower may miss while catching up, before the leader releases its snapshot
-   * and log.
+   * How many consecutive quorum checks a follower may miss while catching up, before the leader abandons its
+   * snapshot.
    */
   readonly graceChecks: number;
 };

@@ -29,6 +29,23 @@ export function holdsSnapshot({ log, commitIndex }: RaftContext, { checkpoint }:
 }
 
 /**
+ * Whether this node may discard its log and its state to make room for the snapshot, after it has handled this chunk.
+ * It must then restart as a recovering node, with its term, its vote and its chunks (docs/decisions/0018-snapshots.md).
+ */
+export function mayDiscardState(context: RaftContext, event: SnapshotRequest): boolean {
+  const { term, log, snapshots } = context;
+  const isReceiving =
+    snapshots.incoming !== null && isSameSnapshot(snapshots.incoming, event.checkpoint, term);
+  return (
+    event.mayDiscard === true &&
+    event.term === term &&
+    isReceiving &&
+    lastIndex(log) > 0 &&
+    !holdsSnapshot(context, event)
+  );
+}
+
+/**
  * Whether this is the last chunk. It has to wait while this node is writing a checkpoint of the state that the
  * snapshot replaces.
  */
@@ -103,7 +120,15 @@ export function installSnapshot(context: RaftContext, event: SnapshotRequest): C
     ...clusterAt(context.settings.id, index, membership),
     log: emptyLog({ index, term }),
     commitIndex: index,
-    snapshots: { ...context.snapshots, checkpoint, checkpointing: null, appliedBytes: 0, incoming: null },
+    snapshots: {
+      ...context.snapshots,
+      checkpoint,
+      checkpointing: null,
+      stateBytes: 0,
+      appliedBytes: 0,
+      isRequested: false,
+      incoming: null,
+    },
   };
 }
 

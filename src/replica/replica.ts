@@ -60,10 +60,14 @@ export type ReplicaOptions = {
   readonly rywWaitMs: number;
   /** Whether the disk has space for a checkpoint of the present state. Default: always. */
   readonly hasSpaceForCheckpoint?: () => boolean;
+  /** Whether only the disk's reserve is left. A follower then makes room for a snapshot if it may. Default: never. */
+  readonly isDiskFull?: () => boolean;
   /** The limit of the heap, which bounds the changes between two checkpoints. Default: none. */
   readonly heapBytes?: number | undefined;
   /** Returns the disk space that the log may use for lagging followers. Default: unlimited. */
   readonly measureFreeBytes?: () => number;
+  /** Returns the same as of the latest measurement, at no cost. It bounds the changes between two checkpoints. */
+  readonly getHeadroomBytes?: () => number;
   /**
    * The amount of work on the replicated state that one turn may do, in the units of `Sliced`. Tests choose small
    * values.

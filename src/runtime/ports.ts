@@ -38,6 +38,11 @@ export const FAILURE_DETECTOR_TIMERS: ReadonlySet<string> = new Set(['election',
 export type DiskWrite =
   /** The writes of Raft: term, vote, log entries, truncation of the log, and snapshots from the leader. */
   | Extract<RaftEffect, { type: 'persist' | 'compact' | 'snapshot.stage' | 'snapshot.install' }>
+  /**
+   * Removes the log and the state to make room for the snapshot that is being received, and marks the node as recovering.
+   * It is the last write before a restart. An unfinished checkpoint never calls back.
+   */
+  | { readonly type: 'discard' }
   /** Changed items and counters of the conflict store. All others stay as they are. */
   | {
       readonly type: 'store';
@@ -134,6 +139,8 @@ export type SnapshotReader = {
   readonly checkpoint: Checkpoint;
   /** The number of items. */
   readonly count: number;
+  /** The size of all items, with their names. */
+  readonly bytes: number;
   /** The value of one item; undefined if it does not exist. @throws StorageError when its record is corrupt */
   get(key: string): Json | undefined;
   /**

@@ -18,6 +18,7 @@ import { listAdminTokens, selectPeerCredentials } from './http/credential-files.
 import { LIMITS } from './http/limits.ts';
 import type { ServeOptions } from './options.ts';
 import { raftBackend } from './raft-backend.ts';
+import { restartAfterDiscard } from './restarting-node.ts';
 import {
   logFormatRaises,
   logNotice,
@@ -63,14 +64,14 @@ export async function serve(options: ServeOptions, code: UserCode, log: Logger):
   const { close } = serving;
   const failures = merge(serving.failures, code.executor.failures);
   const reloads = options.credentials.hasFiles ? options.credentials.watch(log) : null;
-  return {
-    ...serving,
+  // A copy would lose the getters of a node that can restart.
+  return Object.assign(serving, {
     failures,
     close() {
       reloads?.unsubscribe();
       return close().finally(code.close);
     },
-  };
+  });
 }
 
 async function serveStore(options: ServeOptions, code: UserCode, log: Logger): Promise<Serving | null> {
@@ -84,7 +85,7 @@ async function serveStore(options: ServeOptions, code: UserCode, log: Logger): P
   if (conflict !== null) return serveConflictStore(options, conflict, code, log);
   // Loading gRPC blocks the thread. A node that is already running would miss heartbeats.
   if (options.etcd !== null) await import('./etcd/index.ts');
-  if (postgres === null) return serveRaft(options, code, log);
+  if (postgres === null) return restartAfterDiscard(() => serveRaft(options, code, log), log);
   const { serveOnPostgres } = await import('./postgres-backend.ts');
   return serveOnPostgres({ ...options, postgres }, code, log);
 }
@@ -151,7 +152,7 @@ async function serveRaft(options: ServeOptions, code: UserCode, log: Logger): Pr
   });
   running.start();
   node = running;
-  if (joinUrl === null && running.status().lastIndex === 0) explainWaiting(options, voters, log);
+  if (joinUrl === null && !hasData(running)) explainWaiting(options, voters, log);
   logEvents(running, log);
   const stopping = new AbortController();
   const stop = async () => {
@@ -159,7 +160,9 @@ async function serveRaft(options: ServeOptions, code: UserCode, log: Logger): Pr
     await running.close();
     await transport.close();
     await awaitSavedInvitation(options.dataDir);
+    const failure = running.replica.hasDiscardedState ? await storage.space?.dropGarbage() : null;
     await storage.close();
+    if (failure) throw new Error(failure.text);
   };
   const others = Object.keys(members).filter((name) => name !== id);
   // The other nodes would bootstrap a cluster of their own, and both clusters would acknowledge writes.
@@ -173,7 +176,7 @@ async function serveRaft(options: ServeOptions, code: UserCode, log: Logger): Pr
   }
   if (joinUrl === null && others.length === 0 && voters.length === 1)
     await guardBootstrap(running, strangers, options, log);
-  if (running.failure !== null) {
+  if (running.failure !== null && !running.replica.hasDiscardedState) {
     log.error(running.failure);
     await stop();
     return null;
@@ -193,7 +196,9 @@ async function serveRaft(options: ServeOptions, code: UserCode, log: Logger): Pr
     ready: () => running.ready().then(() => running.failure),
     async close() {
       // Transfer leadership first, so that requests that still arrive here are forwarded to the new leader.
-      await new Promise<void>((resolve) => running.handOver(resolve, options.stopTimeoutMs));
+      // That also drains the executor, which a node that restarts still needs.
+      if (!running.replica.hasDiscardedState)
+        await new Promise<void>((resolve) => running.handOver(resolve, options.stopTimeoutMs));
       await httpServer.close();
       await stop();
     },
@@ -272,7 +277,7 @@ function joinInBackground(
   signal: AbortSignal,
 ): void {
   const { id, formatOption } = options;
-  const joining = { id, wasAdded: running.status().lastIndex > 0, tell: log.info, signal };
+  const joining = { id, wasAdded: hasData(running), tell: log.info, signal };
   // Catching up can take longer than a token lasts.
   const connect = () => httpTransport({ url, ...readJoinAccess(options) });
   const transport: AdminTransport = {
@@ -285,7 +290,8 @@ function joinInBackground(
       const text = `${formatOption('join')} ${url}: ${error.message}`;
       if (signal.aborted) return;
       // Halt only if this node was never added to the cluster. Once it is a member, the leader will contact it.
-      if (error instanceof NoResponse && !isMember(running)) running.replica.halt(text);
+      if (error instanceof NoResponse && !isMember(running) && !isReceivingSnapshot(running))
+        running.replica.halt(text);
       else log.error(text);
     },
   );
@@ -450,7 +456,16 @@ async function isExpected(options: ServeOptions, log: Logger): Promise<boolean> 
 
 /** True until the first membership change. `actorum admin recover` counts as a membership change. */
 function hasInitialMembers(node: NetworkNode): boolean {
-  return node.replica.raft.snapshot.context.memberships.at(-1)?.index === 0;
+  return node.replica.raft.snapshot.context.memberships.at(-1)?.index === 0 && !isReceivingSnapshot(node);
+}
+
+/** A node that has discarded its state knows only the initial members until its snapshot is complete. */
+function isReceivingSnapshot(node: NetworkNode): boolean {
+  return node.replica.raft.snapshot.context.snapshots.incoming !== null;
+}
+
+function hasData(node: NetworkNode): boolean {
+  return node.status().lastIndex > 0 || isReceivingSnapshot(node);
 }
 
 /**

@@ -9,7 +9,7 @@ import type { ReplacedVersion } from './pinned-records.ts';
 import type { Codec } from './records.ts';
 import type { RecoveredState } from './recovery.ts';
 import { StringReader } from './string-reader.ts';
-import { EMPTY_TALLY, type Superblock, superblockPuts } from './superblock.ts';
+import { EMPTY_TABLE, emptySuperblock, type Superblock, superblockPuts } from './superblock.ts';
 import { Table } from './table.ts';
 
 type Write<T extends DiskWrite['type']> = Extract<DiskWrite, { type: T }>;
@@ -58,7 +58,7 @@ export class DiskContents<V> {
   #previousCheckpointTable: Table<V> | null = null;
   /** Whether the latest slice reached its size limit before it had enough items to keep up with the log. */
   isLagging = false;
-  /** How many items the latest checkpoint has changed for each entry of the log. */
+  /** How many items the latest checkpoint has changed for each entry of the log; at least 1. */
   #itemsPerEntry = 1;
   #surplusSlices = 0;
 
@@ -129,6 +129,8 @@ export class DiskContents<V> {
         return this.#stageSnapshotChunk(draft, write);
       case 'snapshot.install':
         return this.#installSnapshot(draft, write);
+      case 'discard':
+        return this.#discardState(draft);
       case 'store':
         return this.#addStoreChanges(draft, write);
     }
@@ -180,14 +182,14 @@ export class DiskContents<V> {
         after: null,
         generation: nextGeneration,
         leaderTerm: this.#superblock.term,
-        ...EMPTY_TALLY,
+        ...EMPTY_TABLE,
       };
       nextGeneration += 1;
       this.#incomingTable = new Table(
         this.#engine,
         this.#codec,
         stateTable(incoming.generation),
-        EMPTY_TALLY,
+        EMPTY_TABLE,
       );
     }
     const table = this.#incomingTable;
@@ -200,8 +202,9 @@ export class DiskContents<V> {
       () => ({ checkpoint, after, incoming }),
     );
     for (const [name, value] of items) draft.put(table.add(name, value, draft.batch));
+    draft.snapshotItemCount += items.length;
     const leaderTerm = this.#superblock.term;
-    incoming = { ...incoming, after: next ?? items.at(-1)?.[0] ?? after, leaderTerm, ...table.tally };
+    incoming = { ...incoming, after: next ?? items.at(-1)?.[0] ?? after, leaderTerm, ...table.totals };
     this.#superblock = { ...this.#superblock, incoming, nextGeneration };
   }
 
@@ -227,15 +230,34 @@ export class DiskContents<V> {
         draft.garbage.push(generationAsGarbage(this.#checkpointJob.generation));
       this.#checkpointJob = null;
     }
-    const { generation, count, sum } = incoming;
+    const { generation, count, sum, bytes } = incoming;
     this.#incomingTable = null;
     this.#superblock = {
       ...this.#superblock,
       checkpoint,
-      state: { generation, batch: draft.batch, count, sum },
+      state: { generation, batch: draft.batch, count, sum, bytes },
       incoming: null,
       base: { index: checkpoint.index, term: checkpoint.term },
       last: checkpoint.index,
+    };
+  }
+
+  #discardState(draft: Draft<V>): void {
+    const { identity, incoming, state } = this.#superblock;
+    invariant(incoming !== null, 'a node discards its state only for a snapshot');
+    draft.dropLog();
+    draft.garbage.push({ range: kindRange('L'), beforeBatch: draft.batch });
+    const generation = this.#checkpointJob?.generation ?? state.generation;
+    if (generation !== 0) draft.garbage.push(generationAsGarbage(generation));
+    this.#checkpointJob = null;
+    const empty = emptySuperblock(identity);
+    this.#superblock = {
+      ...this.#superblock,
+      recovering: true,
+      base: empty.base,
+      last: empty.last,
+      checkpoint: empty.checkpoint,
+      state: empty.state,
     };
   }
 
@@ -248,7 +270,7 @@ export class DiskContents<V> {
     }
     this.#superblock = {
       ...this.#superblock,
-      store: this.#storeTable.tally,
+      store: this.#storeTable.totals,
       counters: { ...this.#superblock.counters, ...counters },
     };
   }
@@ -277,7 +299,8 @@ export class DiskContents<V> {
       this.#previousCheckpointTable,
     );
     const entryCount = checkpoint.index - (previousCheckpoint?.index ?? 0);
-    this.#itemsPerEntry = Math.min(MAX_ITEMS_PER_ENTRY, changes.length / entryCount);
+    // Memory holds the changes of a checkpoint until it is complete, so a long interval must not stretch it.
+    this.#itemsPerEntry = Math.min(MAX_ITEMS_PER_ENTRY, Math.max(1, changes.length / entryCount));
     const surplusItems = Math.max(0, changes.length - MAX_ITEMS_PER_ENTRY * entryCount);
     this.#surplusSlices = Math.min(
       SURPLUS_LIMITS.maxSlices,
@@ -331,7 +354,7 @@ export class DiskContents<V> {
       remainderBytes: removalKeys.reduce((sum, key) => sum + 2 * key.length, 0),
     });
     draft.callbacks.push(done);
-    const state = { ...this.#superblock.state, generation, batch: draft.batch, ...table.tally };
+    const state = { ...this.#superblock.state, generation, batch: draft.batch, ...table.totals };
     this.#superblock = { ...this.#superblock, checkpoint, state };
   }
 

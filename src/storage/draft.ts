@@ -41,6 +41,8 @@ export class Draft<V> {
   readonly garbage: Garbage[] = [];
   /** Records of the state that must also wait until no reader needs them. */
   readonly obsoleteRecords: ObsoleteRecords[] = [];
+  /** The number of items of an incoming snapshot in this batch. */
+  snapshotItemCount = 0;
   readonly #replacedKeys = new Set<Key>();
   readonly #itemRecords = new Map<Key, V | null>();
   /** The records of the log in this batch, with the indices of their first and last entries. */

@@ -259,7 +259,10 @@ export class DurableDisk<V> implements Disk {
       this.#isScrubGarbageTaken = null;
       this.#contents.endScrub();
     }
-    const maxRemovals = isBehind ? 0 : MAX_REMOVALS_PER_SLICE * this.#contents.countSlicesFor(draft);
+    // A snapshot may need the space of one that was abandoned, so removals must outpace it.
+    const pacedRemovals =
+      MAX_REMOVALS_PER_SLICE * this.#contents.countSlicesFor(draft) + 2 * draft.snapshotItemCount;
+    const maxRemovals = isBehind ? 0 : pacedRemovals;
     const garbageKeys = this.#failOnCorruption(() => this.#garbageQueue.take(maxRemovals));
     if (garbageKeys === undefined || this.#failure !== null) return;
     const removals = Array.from(garbageKeys, (key): Put<V> => [key, null]);
@@ -393,6 +396,7 @@ function readRestoredState<V>(
     base,
     entries,
     checkpoint,
+    stateBytes: superblock.state.bytes,
     incoming:
       incoming === null
         ? null

@@ -12,6 +12,9 @@ export type Identity = { readonly node: string; readonly cluster: readonly strin
 /** The number of items in a table, and the sum of their fingerprints. They show whether an item is missing. */
 export type Tally = { readonly count: number; readonly sum: number };
 
+/** A tally, and the size of the items' records. */
+export type TableTotals = Tally & { readonly bytes: number };
+
 /** Says which versions of a table's items are valid: those up to `batch`, except those of aborted batches. */
 export type Validity = {
   readonly batch: number;
@@ -55,10 +58,10 @@ export type Superblock = {
    * The generation and the batch of the state at the checkpoint. Versions of later batches do not belong to it.
    * Generation 0 stands for no state.
    */
-  readonly state: Tally & Validity & { readonly generation: number };
+  readonly state: TableTotals & Validity & { readonly generation: number };
   /** A snapshot that the node is receiving. The next chunk follows the key `after`. */
   readonly incoming:
-    | (Tally & {
+    | (TableTotals & {
         readonly checkpoint: Checkpoint;
         readonly after: string | null;
         readonly generation: number;
@@ -68,11 +71,11 @@ export type Superblock = {
     | null;
   /** Higher than all generations of the state that were ever used. */
   readonly nextGeneration: number;
-  readonly store: Tally;
+  readonly store: TableTotals;
   readonly counters: { readonly [name: string]: Json };
 };
 
-export const EMPTY_TALLY: Tally = { count: 0, sum: 0 };
+export const EMPTY_TABLE: TableTotals = { count: 0, sum: 0, bytes: 0 };
 
 /** The superblock of an empty directory. */
 export function emptySuperblock(identity: Identity): Superblock {
@@ -86,10 +89,10 @@ export function emptySuperblock(identity: Identity): Superblock {
     base: { index: 0, term: 0 },
     last: 0,
     checkpoint: null,
-    state: { generation: 0, batch: 0, ...EMPTY_TALLY },
+    state: { generation: 0, batch: 0, ...EMPTY_TABLE },
     incoming: null,
     nextGeneration: 1,
-    store: EMPTY_TALLY,
+    store: EMPTY_TABLE,
     counters: {},
   };
 }

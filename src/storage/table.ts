@@ -28,7 +28,14 @@ import type { ReplacedVersion } from './pinned-records.ts';
 import type { Codec } from './records.ts';
 import { createCorruptionError } from './storage-error.ts';
 import type { StringReader } from './string-reader.ts';
-import { EMPTY_TALLY, isValidBatch, type Superblock, type Tally, type Validity } from './superblock.ts';
+import {
+  EMPTY_TABLE,
+  isValidBatch,
+  type Superblock,
+  type TableTotals,
+  type Tally,
+  type Validity,
+} from './superblock.ts';
 
 /** `readAll` yields chunks of about this size. A chunk of `read` also ends when it has skipped this many bytes. */
 const CHUNK_BYTES = 128 * 1024;
@@ -69,7 +76,7 @@ export class TallyCheck {
   #fingerprintSum: number;
 
   /** @param initialTally the tally of the items that precede the first one read */
-  constructor(initialTally: Tally = EMPTY_TALLY) {
+  constructor(initialTally: Tally = EMPTY_TABLE) {
     this.#itemCount = initialTally.count;
     this.#fingerprintSum = initialTally.sum;
   }
@@ -212,7 +219,7 @@ export function openState<V>(
   }
 
   function read(after: string | null, maxBytes: number): Chunk {
-    const startTally = after === null ? EMPTY_TALLY : tallies.get(after);
+    const startTally = after === null ? EMPTY_TABLE : tallies.get(after);
     // Without an earlier tally the chunk is not verified. Transfers never get here, because they start over after a
     // restart.
     if (startTally === undefined) return readChunk(after, maxBytes, null);
@@ -276,7 +283,17 @@ export function openState<V>(
     return false;
   }
 
-  return { checkpoint, count: state.count, get, getElement, scan, read, readAll, close: onClose };
+  return {
+    checkpoint,
+    count: state.count,
+    bytes: state.bytes,
+    get,
+    getElement,
+    scan,
+    read,
+    readAll,
+    close: onClose,
+  };
 }
 
 /** The key of a version of an item, and its fingerprint; null for the record of a removal. */
@@ -308,6 +325,7 @@ export class Table<V> {
   readonly #tableName: TableName;
   #itemCount: number;
   #fingerprintSum: number;
+  #bytes: number;
   #latestBatch = 0;
   /** The latest version of each item whose batch is not committed yet. The engine cannot find these. */
   readonly #uncommittedVersions = new Map<string, ItemVersion>();
@@ -325,7 +343,7 @@ export class Table<V> {
     engine: Engine<V>,
     codec: Codec<V>,
     name: TableName,
-    { count, sum, aborted }: Tally & Pick<Validity, 'aborted'>,
+    { count, sum, bytes, aborted }: TableTotals & Pick<Validity, 'aborted'>,
     previousWriter: Table<V> | null = null,
   ) {
     this.#previousVersions =
@@ -338,10 +356,11 @@ export class Table<V> {
     this.#tableName = name;
     this.#itemCount = count;
     this.#fingerprintSum = sum;
+    this.#bytes = bytes;
   }
 
-  get tally(): Tally {
-    return { count: this.#itemCount, sum: this.#fingerprintSum };
+  get totals(): TableTotals {
+    return { count: this.#itemCount, sum: this.#fingerprintSum, bytes: this.#bytes };
   }
 
   /**
@@ -355,7 +374,8 @@ export class Table<V> {
       : (this.#uncommittedVersions.get(versions.from) ??
         this.#findCachedVersion(versions.from) ??
         this.#readLatestVersion(versions.from, versions.to));
-    if (oldVersion !== null && oldVersion.fingerprint !== null) this.#addToTally(-1, -oldVersion.fingerprint);
+    if (oldVersion !== null && oldVersion.fingerprint !== null)
+      this.#addToTotals(-1, oldVersion.fingerprint, oldVersion.bytes);
     invariant(batch >= this.#latestBatch, 'items are changed in the order of their batches');
     this.#latestBatch = batch;
     const key = itemKey(versions, batch);
@@ -363,16 +383,13 @@ export class Table<V> {
       ? this.#codec.encodeText(key, `[${JSON.stringify(name)},${value}]`)
       : this.#codec.encode(key, value === undefined ? [name] : [name, value]);
     const fingerprint = value === undefined ? null : this.#codec.fingerprint(encoded);
-    if (fingerprint !== null) this.#addToTally(1, fingerprint);
+    const bytes = this.#measure([key, encoded]);
+    if (fingerprint !== null) this.#addToTotals(1, fingerprint, bytes);
     // Only a checkpoint marks items as new, and it changes each item once. Most new items never change again.
     if (!isNew) {
       // Moves the item to the end of the map, so that the map is ordered by batch.
       this.#uncommittedVersions.delete(versions.from);
-      this.#uncommittedVersions.set(versions.from, {
-        key,
-        fingerprint,
-        bytes: this.#measure([key, encoded]),
-      });
+      this.#uncommittedVersions.set(versions.from, { key, fingerprint, bytes });
     }
     const replacedVersions =
       oldVersion === null || oldVersion.key === key ? [] : [...(oldVersion.olderVersions ?? []), oldVersion];
@@ -383,7 +400,7 @@ export class Table<V> {
   add(name: string, value: Json, batch: number): Put<V> {
     const key = itemKey(versionRange(this.#tableName, name), batch);
     const encoded = this.#codec.encode(key, [name, value]);
-    this.#addToTally(1, this.#codec.fingerprint(encoded));
+    this.#addToTotals(1, this.#codec.fingerprint(encoded), this.#measure([key, encoded]));
     return [key, encoded];
   }
 
@@ -423,9 +440,10 @@ export class Table<V> {
     return key.length + this.#codec.sizeOf(value);
   }
 
-  #addToTally(count: number, fingerprint: number): void {
-    this.#itemCount += count;
-    this.#fingerprintSum = (this.#fingerprintSum + fingerprint) >>> 0;
+  #addToTotals(sign: 1 | -1, fingerprint: number, bytes: number): void {
+    this.#itemCount += sign;
+    this.#fingerprintSum = (this.#fingerprintSum + sign * fingerprint) >>> 0;
+    this.#bytes += sign * bytes;
   }
 }
 

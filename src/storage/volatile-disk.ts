@@ -20,6 +20,7 @@ type SuccessCallback = (failure: null) => void;
 export class VolatileDisk implements Disk {
   #checkpoint: Checkpoint | null = null;
   #state = sortedMap<Json>();
+  #stateBytes = 0;
   /** The snapshot that the node is receiving. */
   #incomingState = sortedMap<Json>();
 
@@ -30,6 +31,7 @@ export class VolatileDisk implements Disk {
     } else if (write.type === 'snapshot.install') {
       this.#checkpoint = write.checkpoint;
       this.#state = this.#incomingState;
+      this.#stateBytes = this.#state.reduce((sum, [name, value]) => sum + sizeOf(name, value), 0);
       this.#incomingState = sortedMap();
     }
   }
@@ -45,6 +47,7 @@ export class VolatileDisk implements Disk {
     }));
     for (const change of changes) {
       const value = readChangedValue(change);
+      this.#stateBytes += sizeOf(change.name, value) - sizeOf(change.name, this.#state.get(change.name));
       if (value === undefined) this.#state.delete(change.name);
       else this.#state.set(change.name, value);
     }
@@ -60,6 +63,7 @@ export class VolatileDisk implements Disk {
     return {
       checkpoint,
       count: state.size,
+      bytes: this.#stateBytes,
       get: (key) => state.get(key),
       getElement: (key, position) => (state.get(key) as readonly Json[] | undefined)?.[position],
       *scan(prefix, from) {
@@ -77,6 +81,10 @@ export class VolatileDisk implements Disk {
   }
 }
 
+function sizeOf(name: string, value: Json | undefined): number {
+  return value === undefined ? 0 : name.length + lengthOf(value);
+}
+
 function readChunk(
   state: SortedMap<Json>,
   after: string | null,
@@ -86,7 +94,7 @@ function readChunk(
   let bytes = 0;
   for (const item of state.entries(after ?? '')) {
     if (item[0] === after) continue;
-    const itemBytes = item[0].length + lengthOf(item[1]);
+    const itemBytes = sizeOf(...item);
     if (items.length > 0 && bytes + itemBytes > maxBytes) return { items, next: items.at(-1)?.[0] ?? null };
     bytes += itemBytes;
     items.push(item);

@@ -58,7 +58,8 @@ const LOG_SHAPES: { readonly [T in PeerMessage['type']]: BodyCheck } = {
     isNullOr(body.after, isText) &&
     isListOf(body.items, (item) => isStateItem(item, shapes.items)) &&
     isNullOr(body.next, isText) &&
-    isCount(body.round),
+    isCount(body.round) &&
+    (body.mayDiscard ?? true) === true,
   'snapshot.response': (body) =>
     isCount(body.index) &&
     isCount(body.snapshotTerm) &&

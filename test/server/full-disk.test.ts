@@ -489,8 +489,6 @@ it.for(['overwritten', ...soakOnly('deleted')])(
     };
     const start = (id: string) => cluster.run(id, '--election-timeout-ms', '2500');
     const readProgress = () => cluster.node('n1').replica.raft.snapshot.context.progress.n3;
-    // The leader keeps the backlog of a slow follower for a while after it has gone. That must outlast a busy machine.
-    cluster.settings = { graceChecks: 1000 };
     await Promise.all(ids.map(start));
     await succeed('n1', 'POST', '/leader', { to: 'n1' });
     await writeAll('kept/', 0);
@@ -498,7 +496,6 @@ it.for(['overwritten', ...soakOnly('deleted')])(
 
     cluster.withholdEntries('n3');
     for (const key of keys.slice(0, 16)) await succeed('n1', 'PUT', `/kv/kept/${key}`, createValue(key, 0));
-    await expect.poll(() => readProgress()?.grace, PATIENCE).toBeGreaterThan(0);
     await cluster.stop('n3');
     await expect.poll(() => readProgress(), PATIENCE).toMatchObject({ active: false, wasActive: false });
     for (const round of [1, 2]) await writeAll(fate === 'deleted' ? `gone/${round}/` : 'kept/', round);
@@ -520,39 +517,66 @@ it.for(['overwritten', ...soakOnly('deleted')])(
   },
 );
 
-describe.runIf(SOAK)('a member that has no disk space for a snapshot beside its old state', () => {
-  it.for(['more space', 'an empty directory'])('stops, and recovers with %s', async (remedy, { skip }) => {
+describe('a member that has no disk space for a snapshot beside its old state', () => {
+  const counter = setup({}).createMachine({
+    id: 'counter',
+    context: { count: 0 },
+    on: { ADD: { actions: assign(({ context }) => ({ count: context.count + 1 })) } },
+  });
+
+  /** n3 is down, and has missed entries that the others have dropped. The data take more than half of its disk. */
+  async function fallBehind(skip: (reason: string) => never) {
     const ids = ['n1', 'n2', 'n3'];
-    const cluster = await EmbeddedCluster.plan(ids);
-    const root = mountSmallDisk(cluster, 'n3', 64) ?? skip('this user may not mount a file system');
-    // Otherwise the leader may retain the entries that n3 misses, and those fit on its disk.
+    const cluster = await EmbeddedCluster.plan(ids, [counter]);
+    const root = mountSmallDisk(cluster, 'n3', 48) ?? skip('this user may not mount a file system');
     cluster.settings = { trailingEntries: 0, retainedBytes: 0 };
     const start = (id: string) => cluster.run(id, '--election-timeout-ms', '1500');
     const succeed = (id: string, method: string, path: string, body?: unknown) =>
       expect.poll(() => cluster.ask(id, method, path, body), PATIENCE).toMatchObject({ status: 200 });
-    const writeAll = async (letter: string, count: number, compacted: readonly string[]) => {
-      for (let key = 0; key < count; key += 1)
-        await succeed('n1', 'PUT', `/kv/${letter}${key}`, letter.repeat(500_000));
+    const writeAll = async (letter: string, compacted: readonly string[]) => {
+      for (let key = 0; key < 50; key += 1) await succeed('n1', 'PUT', `/kv/${key}`, letter.repeat(500_000));
       for (const id of compacted) await succeed(id, 'POST', '/compact', {});
     };
     await Promise.all(ids.map(start));
-    await writeAll('a', 32, ['n3']);
+    await succeed('n1', 'POST', '/actors/counter/a', { type: 'ADD' });
+    await writeAll('a', []);
+    await succeed('n3', 'GET', '/kv/49');
     await cluster.stop('n3');
-    await writeAll('b', 16, ['n1', 'n2']);
-    writeFileSync(join(root, 'other'), Buffer.alloc(availableBytes(root) - 10 * MIB));
+    await succeed('n1', 'PUT', '/kv/0', 'x'.repeat(500_000));
+    await writeAll('b', ['n1', 'n2']);
+    return { cluster, root, start, succeed };
+  }
 
+  it('discards that state, returns by itself, and can lead again', async ({ skip }) => {
+    const { cluster, start, succeed } = await fallBehind(skip);
     await start('n3');
-    await expect.poll(() => cluster.failure('n3'), PATIENCE).toMatch(/free some space.*empty directory/);
-    await cluster.stop('n3');
-    await succeed('n1', 'PUT', '/kv/meanwhile', 1);
-    if (remedy === 'more space') rmSync(join(root, 'other'));
-    else rmSync(join(root, 'n3'), { recursive: true });
-    await start('n3');
-
     await cluster.ready('n3');
-    expect((await ask(cluster.url('n3'), 'GET', '/kv?prefix=b15')).text).toContain('b'.repeat(500_000));
-    expect(cluster.failure('n3')).toBe(null);
+    expect(cluster.log('n3').match(/n3 has no space for a snapshot beside its old data/g)).toHaveLength(1);
+
+    await succeed('n3', 'POST', '/leader', { to: 'n3' });
+    await cluster.stop('n1');
+    const values = Array.from(cluster.node('n3').keys.scan({ from: '', to: null }), ({ value }) => value);
+    expect(values).toEqual(Array(50).fill('b'.repeat(500_000)));
+    await succeed('n3', 'POST', '/actors/counter/a', { type: 'ADD' });
+    expect(JSON.stringify(await cluster.ask('n3', 'GET', '/actors/counter/a'))).toMatch(/count\W+2/);
+    expect(cluster.node('n3').executor.isDraining).toBe(false);
   });
+
+  it.runIf(SOAK)(
+    'keeps it while the quorum needs this member, and recovers with more space',
+    async ({ skip }) => {
+      const { cluster, root, start, succeed } = await fallBehind(skip);
+      await cluster.stop('n2');
+      await expect.poll(() => cluster.node('n1').status().role, PATIENCE).not.toBe('leader');
+      await start('n3');
+      await expect.poll(() => cluster.failure('n3'), PATIENCE).toMatch(/free some space.*empty directory/);
+      await cluster.stop('n3');
+      spawnSync('mount', ['-o', 'remount,size=128m', root]);
+      await start('n3');
+      await succeed('n3', 'PUT', '/kv/a', 1);
+      expect(cluster.log('n3')).not.toContain('discards');
+    },
+  );
 });
 
 it.for(['Raft', 'conflict'])(

@@ -22,8 +22,8 @@ const PINNED_RECORD_BYTES = 100;
 type AppliedStateDependencies = {
   /** The memory that an open snapshot may pin before its transfer restarts with the latest one. Default: unlimited. */
   readonly maxPinnedBytes?: number;
-  /** Called when the checkpoint at `index` has become durable, with the number of its items and keys. */
-  onCheckpoint(index: number, items: number): void;
+  /** Called when the checkpoint at `index` has become durable, with the size of its state. */
+  onCheckpoint(index: number, stateBytes: number): void;
   /** Flushes pending messages and writes. Called after an asynchronous disk callback. */
   endTurn(): void;
   /** Called when the disk fails or returns corrupt data. */
@@ -169,15 +169,15 @@ export class AppliedState {
       else reader?.close();
       this.state.stateMachine.onCheckpoint?.();
       this.isCheckpointing = false;
-      this.#deps.onCheckpoint(checkpoint.index, this.#weigh(reader));
+      this.#deps.onCheckpoint(checkpoint.index, reader?.bytes ?? 0);
       if (isAsyncCallback) this.#deps.endTurn();
     });
     isAsyncCallback = true;
   }
 
   /** Counts the items of a checkpoint, and the keys as well, because dozens of them share an item. */
-  #weigh(reader: SnapshotReader | null): number {
-    return (reader?.count ?? 0) + (this.state.stateMachine.footprint?.keyCount ?? 0);
+  #weigh(reader: SnapshotReader): number {
+    return reader.count + (this.state.stateMachine.footprint?.keyCount ?? 0);
   }
 
   #limitPinnedMemory(changes: readonly StateChange[]): void {

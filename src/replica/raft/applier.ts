@@ -1,5 +1,6 @@
 import { Subject } from 'rxjs';
 import type { EventOf } from '../../../machines/chart.ts';
+import { countIntervals, intervalFactor } from '../../../machines/raft/checkpoints.ts';
 import type { RaftContext } from '../../../machines/raft/context.ts';
 import type { Entry, RaftEffect, RaftEvent } from '../../../machines/raft/events.ts';
 import type { Checkpoint } from '../../../machines/raft/types.ts';
@@ -18,9 +19,16 @@ const CHECKPOINT_RETRY_MS = 50;
 /** Work of this cost, as in a small transaction, counts as one entry towards the next checkpoint. */
 const COST_PER_ENTRY = 3;
 /**
- * The limit for the log between two checkpoints, as a share of the heap. Its changes take many times as much memory.
+ * However large the state is, a checkpoint begins when the log since the last one, or the pages that it has changed,
+ * reach one of these limits. The log has a lower share of the heap, because its changes take many times as much memory.
  */
-const MAX_UNSAVED_HEAP_SHARE = 1 / 64;
+const MAX_UNSAVED = {
+  bytes: 64 * 1024 * 1024,
+  diskShare: 1 / 16,
+  heapShare: { log: 1 / 128, pages: 1 / 32 },
+} as const;
+/** Entries wait for a checkpoint when the changes take this many times their share of the heap. */
+const HEAP_OVERDRAFT = 2;
 /** The share of the heap that a snapshot may pin while a follower receives it. */
 const MAX_PINNED_HEAP_SHARE = 1 / 16;
 
@@ -49,13 +57,12 @@ export class Applier {
   readonly #deps: ApplierDependencies;
   readonly #hasSpaceForCheckpoint: () => boolean;
   readonly #measureFreeBytes: () => number;
+  readonly #getHeadroomBytes: () => number;
   readonly #heapBytes: number;
   /** The cost of the entries since the latest checkpoint, beyond the one unit per entry that Raft counts. */
   #extraCost = 0;
   /** The index at which `#extraCost` last triggered a checkpoint. */
   #costlyWorkIndex = 0;
-  /** Whether the next checkpoint is meant to free space. It then keeps no log for followers that are down. */
-  #isFreeingSpace = false;
 
   constructor(deps: ApplierDependencies, options: ReplicaOptions) {
     const { ports, state } = deps;
@@ -63,9 +70,10 @@ export class Applier {
     this.#heapBytes = options.heapBytes ?? Number.POSITIVE_INFINITY;
     this.#hasSpaceForCheckpoint = options.hasSpaceForCheckpoint ?? (() => true);
     this.#measureFreeBytes = options.measureFreeBytes ?? (() => Number.MAX_SAFE_INTEGER);
+    this.#getHeadroomBytes = options.getHeadroomBytes ?? (() => Number.POSITIVE_INFINITY);
     this.appliedState = new AppliedState(state, ports.disk, {
       maxPinnedBytes: MAX_PINNED_HEAP_SHARE * this.#heapBytes,
-      onCheckpoint: (index, items) => this.#reportCheckpoint(index, items),
+      onCheckpoint: (index, stateBytes) => this.#reportCheckpoint(index, stateBytes),
       endTurn: () => deps.endTurn(),
       onFailure: (failure) => deps.onFailure(failure),
     });
@@ -80,14 +88,23 @@ export class Applier {
     );
   }
 
-  /** True until a checkpoint contains the latest costly work. */
+  /** True until a checkpoint contains the latest costly work, unless none can begin for lack of a leader. */
   get hasUnsavedWork(): boolean {
-    return (this.#deps.raftContext().snapshots.checkpoint?.index ?? 0) < this.#costlyWorkIndex;
+    const { leader, snapshots } = this.#deps.raftContext();
+    if (leader === null && snapshots.checkpointing === null) return false;
+    return (snapshots.checkpoint?.index ?? 0) < this.#costlyWorkIndex;
   }
 
-  /** Requests a checkpoint to free space. */
+  /** Counts the log since the latest checkpoint as costly work, if it is longer than that of a small state can be. */
+  saveLongLog(): void {
+    const { settings, snapshots } = this.#deps.raftContext();
+    const { appliedIndex } = this.#deps.state;
+    if (countIntervals(settings, snapshots, appliedIndex) < 1) return;
+    this.#costlyWorkIndex = Math.max(this.#costlyWorkIndex, snapshots.checkpointing?.index ?? appliedIndex);
+    if (snapshots.checkpointing === null) this.requestCheckpoint();
+  }
+
   requestCheckpoint(): void {
-    this.#isFreeingSpace = true;
     emit(this.outlet, { type: 'checkpoint.requested' });
   }
 
@@ -142,13 +159,35 @@ export class Applier {
     this.reportResults(results);
     this.reportIncarnation();
     emit(this.#deps.streams.applied, { index, entries });
-    const { checkpointEntries, checkpointBytes } = this.#deps.raftContext().settings;
-    if ((this.#deps.state.stateMachine.footprint?.changedBytes ?? 0) >= checkpointBytes)
-      emit(this.outlet, { type: 'checkpoint.requested' });
-    if (this.#extraCost < COST_PER_ENTRY * checkpointEntries) return;
+    const context = this.#deps.raftContext();
+    const { checkpointing, isRequested } = context.snapshots;
+    if (checkpointing === null && !isRequested && this.#hasTooManyChanges()) this.requestCheckpoint();
+    if (this.#extraCost < COST_PER_ENTRY * context.settings.checkpointEntries * intervalFactor(context))
+      return;
     this.#extraCost = 0;
     this.#costlyWorkIndex = index;
-    emit(this.outlet, { type: 'checkpoint.requested' });
+    this.requestCheckpoint();
+  }
+
+  /** Whether the changes since the latest checkpoint are as large as the heap and the disk allow. */
+  #hasTooManyChanges(): boolean {
+    const { settings } = this.#deps.raftContext();
+    const { bytes, diskShare } = MAX_UNSAVED;
+    const maxBytes = Math.max(
+      settings.checkpointBytes,
+      Math.min(bytes, diskShare * this.#getHeadroomBytes()),
+    );
+    return Math.max(this.appliedState.appliedBytes, this.#changedBytes) >= maxBytes || this.#heapUse >= 1;
+  }
+
+  /** The memory of the changes since the latest checkpoint, as a multiple of their share of the heap. */
+  get #heapUse(): number {
+    const { log, pages } = MAX_UNSAVED.heapShare;
+    return Math.max(this.appliedState.appliedBytes / log, this.#changedBytes / pages) / this.#heapBytes;
+  }
+
+  get #changedBytes(): number {
+    return this.#deps.state.stateMachine.footprint?.changedBytes ?? 0;
   }
 
   *#takeCheckpoint(checkpoint: Checkpoint): Sliced {
@@ -169,8 +208,7 @@ export class Applier {
    */
   readonly #mayApply = ({ op }: Entry): boolean => {
     const { stateMachine, appliedIndex: index, appliedTerm: term, membership } = this.#deps.state;
-    const unsavedBytes = this.appliedState.appliedBytes + (stateMachine.footprint?.changedBytes ?? 0);
-    const writesFitHeap = unsavedBytes <= MAX_UNSAVED_HEAP_SHARE * this.#heapBytes;
+    const writesFitHeap = this.#heapUse <= HEAP_OVERDRAFT;
     if (op === null) return true;
     if (writesFitHeap && (op.type === 'members' || stateMachine.fitsHeap?.(op) !== false)) return true;
     if (this.appliedState.isCheckpointing) return false;
@@ -180,18 +218,14 @@ export class Applier {
     return false;
   };
 
-  #reportCheckpoint(index: number, items: number): void {
+  #reportCheckpoint(index: number, stateBytes: number): void {
     // A checkpoint of `#mayApply` has replaced the one that Raft would send as a snapshot, so Raft needs a new one.
-    if (index !== this.#deps.raftContext().snapshots.checkpointing?.index)
-      return emit(this.outlet, { type: 'checkpoint.requested' });
-    const event = {
+    if (index !== this.#deps.raftContext().snapshots.checkpointing?.index) return this.requestCheckpoint();
+    emit(this.outlet, {
       type: 'checkpoint.durable',
       index,
-      items,
-      ...(this.#isFreeingSpace && { isFreeingSpace: true }),
+      stateBytes,
       ...(this.#deps.ports.disk.readEntry && { freeBytes: this.#measureFreeBytes() }),
-    } as const;
-    this.#isFreeingSpace = false;
-    emit(this.outlet, event);
+    });
   }
 }

@@ -128,11 +128,16 @@ export class Peers {
   }
 
   #sendSnapshotChunk(effect: Extract<RaftEffect, { type: 'snapshot.send' }>): void {
-    const { to, term, round, checkpoint, after } = effect;
+    const { type: _, to, ...request } = effect;
     const { maxMessageBytes } = this.#deps.raftContext().settings;
-    const chunk = this.#deps.appliedState.readNextChunk(to, checkpoint, after, maxMessageBytes);
+    const chunk = this.#deps.appliedState.readNextChunk(
+      to,
+      request.checkpoint,
+      request.after,
+      maxMessageBytes,
+    );
     if (chunk === null) return emit(this.outlet, { type: 'snapshot.unavailable', to });
-    this.#send(to, { type: 'snapshot.request', term, round, checkpoint, ...chunk });
+    this.#send(to, { type: 'snapshot.request', ...request, ...chunk });
   }
 
   /** Sends requests to the leader, or results back to a follower. A message to this node itself is handled directly. */

@@ -2,10 +2,11 @@ import { Subject } from 'rxjs';
 import type { EventOf } from '../../../machines/chart.ts';
 import type { ClientRequest, ClientResponse } from '../../../machines/maelstrom/events.ts';
 import type { RaftInput } from '../../../machines/raft/context.ts';
-import type { Entry, PeerMessage, RaftEffect } from '../../../machines/raft/events.ts';
+import type { Entry, PeerMessage, RaftEffect, SnapshotRequest } from '../../../machines/raft/events.ts';
 import { lastIndex } from '../../../machines/raft/log.ts';
 import { membershipOf } from '../../../machines/raft/membership.ts';
 import { isRecovering } from '../../../machines/raft/recovery.ts';
+import { mayDiscardState } from '../../../machines/raft/snapshot-receiver.ts';
 import type { Result } from '../../../machines/requests/events.ts';
 import { createInbox, emit } from '../../runtime/chart-actor.ts';
 import type { DiskFailure, Ports } from '../../runtime/ports.ts';
@@ -56,6 +57,8 @@ export class RaftReplica<Machine extends StateMachine = StateMachine> {
   readonly #peers: Peers;
   readonly #applier: Applier;
   readonly #raftInput: RaftInput;
+  readonly #isDiskFull: () => boolean;
+  #hasDiscardedState = false;
   #hasEarlierIncarnation: boolean;
   /** True once the disk has failed. The replica then ignores all input. */
   #isStopped = false;
@@ -77,6 +80,7 @@ export class RaftReplica<Machine extends StateMachine = StateMachine> {
     this.#raftInput = createRaftInput(id, options.joins === true ? [] : voters, options);
     this.#ports = ports;
     this.#streams = streams;
+    this.#isDiskFull = options.isDiskFull ?? (() => false);
     // A joining node may replace an earlier node with the same name, which may have responded to clients.
     this.#hasEarlierIncarnation = options.joins === true || hasEarlierIncarnation(options.restored);
     // Only `ryw-kv` needs sessions. A `lin-kv` reply contains no log index, so there is nothing to remember.
@@ -179,6 +183,13 @@ export class RaftReplica<Machine extends StateMachine = StateMachine> {
     return !this.#applier.queue.isIdle && !this.#applier.queue.isBlocked;
   }
 
+  /** Requests a checkpoint if the next start would otherwise replay a long log. See `hasUnsavedWork`. */
+  prepareRestart(): void {
+    if (this.#isStopped) return;
+    this.#applier.saveLongLog();
+    this.endTurn();
+  }
+
   /** True while a restart would repeat much work, such as a large deletion. A checkpoint has then been requested. */
   get hasUnsavedWork(): boolean {
     return !this.#isStopped && this.#applier.hasUnsavedWork;
@@ -219,7 +230,26 @@ export class RaftReplica<Machine extends StateMachine = StateMachine> {
 
   deliver(messages: readonly PeerMessage[]): void {
     if (this.#isStopped) return;
-    for (const message of messages) this.#peers.receive(message);
+    for (const message of messages) {
+      this.#peers.receive(message);
+      if (message.type === 'snapshot.request') this.#makeRoomFor(message);
+    }
+  }
+
+  /** Discards the log and the state if a snapshot does not fit beside them, and stops. The node must then restart. */
+  #makeRoomFor(chunk: SnapshotRequest): void {
+    if (this.#isStopped || !mayDiscardState(this.raft.snapshot.context, chunk) || !this.#isDiskFull()) return;
+    this.#hasDiscardedState = true;
+    const text = `${this.#nodeId} has no space for a snapshot beside its old data, so it discards that data and restarts`;
+    this.#raftCore.fail({ kind: 'full', text });
+    this.#ports.disk.write({ type: 'discard' });
+    // After a failure the disk is unchanged, which is valid, too.
+    this.#ports.disk.sync(() => {});
+  }
+
+  /** True if the replica has stopped only to make room for a snapshot. */
+  get hasDiscardedState(): boolean {
+    return this.#hasDiscardedState;
   }
 
   /**
@@ -234,7 +264,7 @@ export class RaftReplica<Machine extends StateMachine = StateMachine> {
     return lastIndex(this.raft.snapshot.context.log) > previousLastIndex;
   }
 
-  /** Requests a checkpoint to free space. A leader starts it at once, and a follower at the leader's next message. */
+  /** Requests a checkpoint. A leader starts it at once, and a follower at the leader's next message. */
   requestCheckpoint(): void {
     this.#applier.requestCheckpoint();
     this.endTurn();

@@ -369,16 +369,17 @@ export class StateItems {
     const [layer] = this.#layers;
     const change = layer.changes.get(name);
     this.#version += 1;
-    if (change === undefined) layer.add({ name, value, isNew, isText, isCached });
-    else if (change.isNew && value === undefined) {
+    if (change === undefined) {
+      layer.add({ name, value, isNew, isText, isCached });
+      // Otherwise memory would hold two versions of each changed item until the next checkpoint.
+      this.#cache.delete(name);
+    } else if (change.isNew && value === undefined) {
       layer.delete(name);
       this.#cache.delete(name);
     } else layer.replace(change, value, isText);
     // This write does not belong to the paused work.
     this.#visibleChanges?.set(name, { name, value, isNew, isText, isCached });
     if (isNew && isCached) this.#cache.set(name, { name, value, isNew, isText });
-    // The cache may say that the item does not exist. Such a read is no reason to cache the item later.
-    else if (isNew) this.#cache.delete(name);
     this.#moveToCache(ITEMS_MOVED_PER_WRITE);
   }
 
@@ -387,7 +388,8 @@ export class StateItems {
       const change = this.#checkpointedIterator.next().value!;
       const { name, value, isNew, isCached } = change;
       this.#checkpointedChanges.delete(name);
-      if (value === undefined || isCached === false) this.#cache.delete(name);
+      if (value === undefined || isCached === false || this.#layers[0].changes.has(name))
+        this.#cache.delete(name);
       // Do not cache new items that were never read. They are mostly index entries and history steps, which are seldom
       // read later.
       else if (!isNew || this.#cache.has(name)) this.#cache.set(name, change);

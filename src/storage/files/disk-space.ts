@@ -27,8 +27,11 @@ export const JOURNAL_BYTES = { step: MIB / 4, max: 4 * MIB } as const;
 /** Some deletions are always accepted, because nothing else frees space. */
 const MIN_DELETION_BYTES = MIB / 16;
 
-/** The ballast is half of the reserve, up to this size. */
-const MAX_BALLAST_BYTES = 32 * MIB;
+/**
+ * The ballast is half of the reserve, up to this size or that of the data, whichever is larger. It must hold the next
+ * checkpoint, which grows with the data.
+ */
+const BASE_BALLAST_BYTES = 32 * MIB;
 const BALLAST_FILE = 'ballast';
 /** The space for the lock and the addresses of a node. */
 export const SMALL_FILES_BYTES = MIB / 4;
@@ -46,6 +49,8 @@ export class DiskSpace {
   readonly #directory: string;
   #journalBytes: number | undefined;
   #isFull = false;
+  /** The size of the data at the latest measurement. */
+  #usedBytes = 0;
   /** The largest argument of `ensureSpace` since the last call of `fillBallast`. */
   #requestedBytes = 0;
   /** Resolves when the latest change of the ballast has ended. Each waits for the one before it. */
@@ -72,6 +77,7 @@ export class DiskSpace {
    */
   measure(usedBytes: number, journaledBytes = 0): DiskUse {
     const { totalBytes, availableBytes } = this.#statFileSystem();
+    this.#usedBytes = usedBytes;
     const freeBytes = availableBytes + this.#fileSize(BALLAST_FILE);
     const reserveBytes = reserveBytesOf(totalBytes);
     const databaseBytes = this.#fileSize('data.mdb');
@@ -98,7 +104,9 @@ export class DiskSpace {
     if (this.runningShrinks > 0) return this.ensureSpace(bytes);
     try {
       const { totalBytes, availableBytes } = this.#statFileSystem();
-      return availableBytes + this.#fileSize(BALLAST_FILE) - bytes >= ballastBytesOf(totalBytes);
+      return (
+        availableBytes + this.#fileSize(BALLAST_FILE) - bytes >= ballastBytesOf(totalBytes, this.#usedBytes)
+      );
     } catch {
       // The directory is gone, or its device has failed. The write to the database reports that.
       return false;
@@ -132,7 +140,7 @@ export class DiskSpace {
     this.#requestedBytes = 0;
     try {
       const { totalBytes, availableBytes } = this.#statFileSystem();
-      const missingBytes = ballastBytesOf(totalBytes) - this.#fileSize(BALLAST_FILE);
+      const missingBytes = ballastBytesOf(totalBytes, this.#usedBytes) - this.#fileSize(BALLAST_FILE);
       const addedBytes = Math.min(missingBytes, availableBytes - keptFreeBytes);
       if (addedBytes > 0)
         await appendFile(join(this.#directory, BALLAST_FILE), Buffer.alloc(addedBytes), { mode: 0o600 });
@@ -171,8 +179,8 @@ export function reserveBytesOf(totalBytes: number): number {
   return Math.min(RESERVE_BYTES.max, Math.max(RESERVE_BYTES.min, Math.floor(totalBytes / 4)));
 }
 
-function ballastBytesOf(totalBytes: number): number {
-  return Math.min(MAX_BALLAST_BYTES, Math.floor(reserveBytesOf(totalBytes) / 2));
+function ballastBytesOf(totalBytes: number, usedBytes: number): number {
+  return Math.min(Math.max(BASE_BALLAST_BYTES, usedBytes), Math.floor(reserveBytesOf(totalBytes) / 2));
 }
 
 /** The space that deletions may take until a checkpoint has freed their data: all available space, and half of the reserve. */

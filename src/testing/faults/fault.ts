@@ -145,7 +145,7 @@ export type FaultyNode = {
     /** All records that are durable. */
     copy(): DiskCopy;
   };
-  /** Its disk has only the reserve left. Writes still succeed. Only simulated served nodes notice it. */
+  /** Its disk has only the reserve left. Writes still succeed. Only simulated nodes notice it. */
   isShortOfSpace?: boolean;
   /** Lets no sync complete, even across restarts. Only in the simulator. @returns a function that ends this */
   freezeDisk?(): () => void;

@@ -18,13 +18,15 @@ export function takingCheckpoints({ restored, voters }: RaftInput): (seen: Seen)
   let durable = restored?.checkpoint ?? nothing;
   let pending: Checkpoint | null = null;
   let bytes = 0;
+  let stateBytes = 0;
+  let isRequested = false;
 
   return function takesCheckpoints({ before, event, after, effects, from }) {
     const { context } = after;
-    if (event.type === 'checkpoint.requested') bytes = Math.max(bytes, context.settings.checkpointBytes);
+    if (event.type === 'checkpoint.requested') isRequested = true;
     if (event.type === 'checkpoint.skipped' && event.index === pending?.index) {
       pending = null;
-      bytes = Math.max(bytes, context.settings.checkpointBytes);
+      isRequested = true;
     }
     const earlierBytes = bytes;
     let taken: Checkpoint | null = null;
@@ -34,24 +36,30 @@ export function takingCheckpoints({ restored, voters }: RaftInput): (seen: Seen)
       if (effect.type === 'state.restore') {
         assert.equal(pending, null, 'a snapshot is not installed while a checkpoint is being written');
         durable = effect.checkpoint;
-        bytes = 0;
+        [bytes, stateBytes, isRequested] = [0, 0, false];
       }
     }
     const isTime = event.type === 'turn.ended' ? isLeader(from) : isAccepted(before.context, event);
     // A leader takes it at the end of its turn, before it applies the entries that this turn commits.
     const isTurn = event.type === 'turn.ended';
     const then = isTurn ? before.context : context;
-    const isDue = isTime && pending === null && isWorthIt(then, durable, isTurn ? earlierBytes : bytes);
+    const isDue =
+      isTime &&
+      pending === null &&
+      then.commitIndex > durable.index &&
+      (isRequested || isWorthIt(then, durable, isTurn ? earlierBytes : bytes, stateBytes));
     assert.deepEqual(taken, isDue ? checkpointOf(then, durable) : null);
     if (taken !== null) {
       pending = taken;
+      isRequested = false;
       bytes = isTurn ? bytes - earlierBytes : 0;
     }
     const compactions = effects.filter(({ type }) => type === 'compact');
     if (event.type === 'checkpoint.durable' && event.index === pending?.index) {
       durable = pending;
       pending = null;
-      const through = compactedThrough(before.context, durable.index, event.items ?? 0);
+      stateBytes = event.stateBytes ?? 0;
+      const through = compactedThrough(before.context, durable.index, stateBytes);
       const isAny = through > before.context.log.base.index;
       const { base } = context.log;
       assert.deepEqual(
@@ -79,9 +87,16 @@ function isAccepted(context: RaftContext, event: RaftEvent): boolean {
   return event.type === 'append.request' && isMatching(context, event);
 }
 
-function isWorthIt({ settings, commitIndex }: RaftContext, { index }: Checkpoint, bytes: number): boolean {
-  const entries = commitIndex - index;
-  return entries > 0 && (entries >= settings.checkpointEntries || bytes >= settings.checkpointBytes);
+/** Both limits grow with a state of more than five times `checkpointBytes`. */
+function isWorthIt(
+  { settings, commitIndex }: RaftContext,
+  { index }: Checkpoint,
+  bytes: number,
+  stateBytes: number,
+): boolean {
+  const maxBytes = Math.max(settings.checkpointBytes, stateBytes / 5);
+  const maxEntries = (settings.checkpointEntries * maxBytes) / settings.checkpointBytes;
+  return commitIndex - index >= maxEntries || bytes >= maxBytes;
 }
 
 /** The checkpoint at the commit index, with the latest membership up to there. */
@@ -96,10 +111,10 @@ function checkpointOf(context: RaftContext, durable: Checkpoint): Checkpoint {
 }
 
 /**
- * The log keeps entries within the configured limits, and more for a follower that answers or is within its
- * grace, up to `retainedBytes`. Any other gets a quarter of that, and an entry for 20 items of the state.
+ * The log keeps entries within the configured limits, and a follower's backlog up to the size of the state. That of a
+ * follower that responds, or is receiving a snapshot, may reach `retainedBytes`. Without a disk, none is larger.
  */
-function compactedThrough(context: RaftContext, index: number, items: number): number {
+function compactedThrough(context: RaftContext, index: number, stateBytes: number): number {
   const { log, settings, progress } = context;
   const fits = (from: number, entries: number, bytes: number) =>
     index - from + 1 <= entries &&
@@ -109,12 +124,15 @@ function compactedThrough(context: RaftContext, index: number, items: number): n
   for (let first = index; first > log.base.index; first -= 1) {
     const isTail = fits(first, trailingEntries, checkpointBytes);
     const isLacking = Object.values(progress)
-      .filter(({ match, snapshot }) => (snapshot?.checkpoint.index ?? match) + 1 === first)
-      .some(({ active, grace }) =>
-        active || grace > 0
-          ? fits(first, Number.POSITIVE_INFINITY, retainedBytes)
-          : fits(first, items / 20, retainedBytes / 4),
-      );
+      .filter(({ match, next, snapshot }) => {
+        if (snapshot !== null) return first === snapshot.checkpoint.index + 1;
+        return match === 0 ? first === log.base.index + 1 && next >= first : first === match + 1;
+      })
+      .some(({ active, wasActive, snapshot }) => {
+        const maxBytes =
+          active || wasActive || snapshot !== null ? retainedBytes : Math.min(stateBytes, retainedBytes);
+        return fits(first, Number.POSITIVE_INFINITY, maxBytes);
+      });
     if (isTail || isLacking) from = first;
   }
   return from - 1;

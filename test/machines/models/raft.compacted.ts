@@ -187,6 +187,6 @@ export function skipping(bounds: Bounds): Model<Machine> {
 /** Ends of turns and of checkpoint writes. */
 function often({ context }: Snapshot, times: number): Event[] {
   const { checkpointing } = context.snapshots;
-  const durable = { type: 'checkpoint.durable', index: checkpointing?.index ?? 0, items: 80 } as const;
+  const durable = { type: 'checkpoint.durable', index: checkpointing?.index ?? 0, stateBytes: 256 } as const;
   return Array.from({ length: times }, () => [{ type: 'turn.ended' } as const, durable]).flat();
 }

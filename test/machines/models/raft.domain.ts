@@ -357,7 +357,7 @@ function adminRequests({ context }: Snapshot, { maxIndex, changes }: Bounds): Ev
  */
 function serialize({ value, context }: Snapshot): string {
   const { term, votedFor, leader, log, ownLog, commitIndex, votes, progress, reads, transferee } = context;
-  const { checkpoint, checkpointing, appliedBytes, incoming } = context.snapshots;
+  const { checkpoint, checkpointing, stateBytes, appliedBytes, isRequested, incoming } = context.snapshots;
   const terms = log.entries
     .slice(0, log.length - log.base.index)
     .map((one) => `${one.term}${one.op === null ? 'n' : ''}${one.origin?.node === 'n1' ? one.number : ''}`);
@@ -368,7 +368,7 @@ function serialize({ value, context }: Snapshot): string {
     value,
     [term, votedFor, leader, transferee],
     [log.base, terms.join(), [writtenIndex, durableIndex, requests], commitIndex],
-    [checkpoint?.index, checkpointing?.index, appliedBytes, incoming],
+    [checkpoint?.index, checkpointing?.index, stateBytes, appliedBytes, isRequested, incoming],
     ballots,
     Object.values(progress),
     [round, pending.map((one) => [one.round, one.index, one.reads.length]), waiting.length],

@@ -108,7 +108,9 @@ function sendsSnapshots({ before, event, after, effects, from, to: part }: Seen)
     const offer = isCurrent ? snapshot.checkpoint : checkpoint;
     assert.ok(offer !== null && offer.index >= log.base.index, 'a checkpoint contains the truncated entries');
     const key = isCurrent ? snapshot.after : null;
-    expected.push({ type: 'snapshot.send', to, term, round, checkpoint: offer, after: key });
+    const send = { type: 'snapshot.send', to, term, round, checkpoint: offer, after: key } as const;
+    const context = { ...(isLast ? before : after).context, commitIndex: before.context.commitIndex };
+    expected.push(canSpare(context, to, offer.index) ? { ...send, mayDiscard: true } : send);
     if (isLast) continue;
     const is = after.context.progress[to];
     assert.deepEqual(
@@ -117,6 +119,20 @@ function sendsSnapshots({ before, event, after, effects, from, to: part }: Seen)
     );
   }
   assert.deepEqual(chunks, expected);
+}
+
+/** Decision 0018: no membership change is open, and a majority without the follower responds and has the checkpoint. */
+function canSpare(context: RaftContext, follower: string, index: number): boolean {
+  const { settings, membership, memberships, commitIndex, progress } = context;
+  if (membership.outgoing.length > 0 || memberships.at(-1)!.index > commitIndex) return false;
+  const holders = membership.voters.filter((node) => {
+    const known = progress[node];
+    return (
+      node === settings.id ||
+      (node !== follower && known!.match >= index && (known!.active || known!.wasActive))
+    );
+  });
+  return 2 * holders.length > membership.voters.length;
 }
 
 /**

@@ -60,6 +60,7 @@ class CheckpointDisk implements Disk {
     return {
       checkpoint,
       count: all.length,
+      bytes: JSON.stringify(all).length,
       get: (key) => state.get(key),
       getElement: (key, position) => (state.get(key) as Json[] | undefined)?.[position],
       scan: (prefix, from) => all.filter(([key]) => key >= from && key.startsWith(prefix)),

@@ -156,7 +156,11 @@ export class NetworkNode extends ClusterNode implements ServedNode {
         rywWaitMs: REQUEST_MS / 5,
         hasSpaceForCheckpoint: () => this.#hasSpaceForCheckpoint(),
         heapBytes,
-        ...(space && { measureFreeBytes: () => this.#health.measureDisk()?.headroomBytes ?? 0 }),
+        ...(space && {
+          measureFreeBytes: () => this.#health.measureDisk()?.headroomBytes ?? 0,
+          isDiskFull: () => this.#health.measureDisk()?.isFull === true,
+          getHeadroomBytes: () => this.#health.ownDisk?.headroomBytes ?? 0,
+        }),
         findDeletionLimit: () => this.#health.findDeletionLimit(),
         settings,
         types,
@@ -521,7 +525,10 @@ export class NetworkNode extends ClusterNode implements ServedNode {
 
   /** Finishes processing the messages and requests that have already arrived, then stops the node. */
   async close(): Promise<void> {
-    if (this.#compactor !== null) await pollUntil(() => !this.replica.hasUnsavedWork, LAST_CHECKPOINT_MS);
+    if (this.#compactor !== null) {
+      this.replica.prepareRestart();
+      await pollUntil(() => !this.replica.hasUnsavedWork, LAST_CHECKPOINT_MS);
+    }
     // Unless the node has already failed, wait for the replica to drain. Stop waiting if the last disk sync fails.
     if (this.failure === null) {
       await new Promise<void>((resolve) => {

@@ -193,6 +193,7 @@ export class DiskChecker {
     if (write.type !== 'store') {
       this.#durable = after(this.#durable, write);
       if (write.type === 'snapshot.install') this.#reached(write.checkpoint);
+      if (write.type === 'discard') [this.#checkpoint, this.#asked] = [null, []];
       return;
     }
     for (const [id, text] of write.changes) {
@@ -255,6 +256,8 @@ function after(held: Held, write: Exclude<DiskWrite, { type: 'store' }>): Held {
       const { index, term } = write.checkpoint;
       return { ...held, log: emptyLog({ index, term }), incoming: null };
     }
+    case 'discard':
+      return { ...held, log: emptyLog() };
   }
 }
 

@@ -1,6 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import type { RaftInput, RestoredState } from '../../../../machines/raft/context.ts';
 import type { Entry } from '../../../../machines/raft/events.ts';
+import { mayDiscardState } from '../../../../machines/raft/snapshot-receiver.ts';
 import type { Checkpoint } from '../../../../machines/raft/types.ts';
 import {
   accepted,
@@ -58,6 +59,14 @@ function sendingLeader(input: Partial<RaftInput> = {}): RaftChart {
   return chart;
 }
 
+/** Lets follower `b` miss two checks of the quorum, after which it counts as down. */
+function missTwoChecks(chart: RaftChart): void {
+  for (let checks = 0; checks < 2; checks += 1) {
+    chart.step({ type: 'quorum.timeout' });
+    acknowledgeAll(chart, ['c']);
+  }
+}
+
 const types = (effects: readonly { readonly type: string }[]) => effects.map(({ type }) => type);
 
 describe('Paper section 7: when a snapshot is taken', () => {
@@ -93,6 +102,28 @@ describe('Paper section 7: when a snapshot is taken', () => {
     expect(append(0, 999)).toBeNull();
     expect(append(1, 1)).toEqual(checkpoint(2, 1));
   });
+
+  it.each([
+    { stateBytes: 5000, bytes: 100, entries: 10 },
+    { stateBytes: 15_000, bytes: 100, entries: 30 },
+    { stateBytes: 15_000, bytes: 1, entries: 60 },
+  ])(
+    'the log may grow to a fifth of the state, also after a restart: %o',
+    ({ stateBytes, bytes, entries }) => {
+      const settings = { checkpointBytes: 1000, checkpointEntries: 20 };
+      const chart = follower('b', { settings, restored: { ...compacted(5, []), stateBytes } });
+      const countUntilCheckpoint = () => {
+        const start = chart.context.commitIndex;
+        for (let prevIndex = start; chart.checkpointing === null; prevIndex += 1) {
+          const fields = { prevIndex, prevTerm: 1, entries: [entry(1, prevIndex + 1, bytes)] };
+          chart.hear(appendRequest({ from: 'b', term: 1, ...fields, commitIndex: prevIndex + 1 }));
+        }
+        chart.completeCheckpoint({ stateBytes });
+        return chart.context.commitIndex - start;
+      };
+      expect([countUntilCheckpoint(), countUntilCheckpoint()]).toEqual([entries, entries]);
+    },
+  );
 
   it('the next snapshot starts only after the previous one is complete, and its threshold counts from there', () => {
     const chart = follower('b', OFTEN);
@@ -159,15 +190,16 @@ describe('Paper section 7: log truncation after a snapshot', () => {
   });
 
   it.each([
-    { items: 40, retainedBytes: 10_000, base: 1 },
-    { items: 40, retainedBytes: 10_000, freeBytes: 400, base: 2 },
-    { items: 39, retainedBytes: 10_000, base: 2 },
-    { items: 40, retainedBytes: 400, base: 2 },
+    { stateBytes: 128, retainedBytes: 10_000, base: 1 },
+    { stateBytes: 127, retainedBytes: 10_000, base: 2 },
+    { stateBytes: 10_000, retainedBytes: 10_000, freeBytes: 127, base: 2 },
+    { stateBytes: 10_000, retainedBytes: 127, freeBytes: 128, base: 1 },
+    { stateBytes: 10_000, retainedBytes: 127, base: 2 },
   ])(
-    'a leader keeps entries for a follower that is down only if the state is much larger, and they fit: %o',
+    'a leader keeps the backlog of a follower that is down while it is smaller than the state, and fits: %o',
     ({ retainedBytes, base, ...sizes }) => {
       const chart = servingLeader({ settings: { ...OFTEN.settings, retainedBytes } });
-      chart.step({ type: 'quorum.timeout' });
+      missTwoChecks(chart);
       chart.step(proposal({ from: 'a', term: 1 }, write(1), write(2)));
       chart.endTurn();
       acknowledgeAll(chart, ['c']);
@@ -202,36 +234,27 @@ describe('Paper section 7: log truncation after a snapshot', () => {
     expect(base.index).toBe((far.context.snapshots.checkpoint?.index ?? 0) - 1);
   });
 
-  it.each([
-    { silentChecks: 1, isFreeingSpace: false, keeps: true },
-    { silentChecks: 0, isFreeingSpace: true, keeps: true },
-    { silentChecks: 1, isFreeingSpace: true, keeps: false },
-  ])('a leader that frees space drops the backlog of a slow follower once it is silent: %o', (given) => {
-    const { silentChecks, isFreeingSpace, keeps } = given;
-    const chart = servingLeader({ settings: { ...OFTEN.settings, retainedBytes: 10_000 } });
-    const beginCheckpoint = () => {
+  it('a new leader keeps the log for a follower that has not responded to it, until that is larger than the state', () => {
+    const chart = freshLeader({ ...OFTEN, restored: compacted(5, logOfTerms(1, 1)) });
+    chart.endTurn();
+    missTwoChecks(chart);
+    const takeCheckpoint = (stateBytes: number) => {
       const first = chart.context.log.length;
-      chart.step(proposal({ from: 'a', term: 1, first }, write(1), write(2), write(3)));
+      chart.step(proposal({ from: 'a', term: 2, first }, write(1), write(2), write(3)));
       chart.endTurn();
       acknowledgeAll(chart, ['c']);
       chart.endTurn();
+      chart.completeCheckpoint({ stateBytes });
+      return chart.context.log.base.index;
     };
-    beginCheckpoint();
-    chart.completeCheckpoint();
-    for (let checks = 0; checks <= silentChecks; checks += 1) {
-      chart.step({ type: 'quorum.timeout' });
-      acknowledgeAll(chart, ['c']);
-    }
-    beginCheckpoint();
-    chart.completeCheckpoint({ items: 1000, isFreeingSpace });
-    expect(chart.context.log.base.index === 1).toBe(keeps);
+    expect([500, 200, 10_000].map(takeCheckpoint)).toEqual([5, 10, 13]);
   });
 
   it('a leader does not keep entries for a follower that has not responded lately', () => {
     const chart = servingLeader(OFTEN);
+    missTwoChecks(chart);
     chart.step(proposal({ from: 'a', term: 1 }, write(1), write(2), write(3)));
     chart.endTurn();
-    chart.step({ type: 'quorum.timeout' });
     acknowledgeAll(chart, ['c']);
     chart.endTurn();
     chart.completeCheckpoint();
@@ -258,6 +281,7 @@ describe('Paper figure 13: sending a snapshot', () => {
       round: 0,
       checkpoint: checkpoint(5, 1),
       after: null,
+      mayDiscard: true,
     });
   });
 
@@ -363,17 +387,6 @@ describe('Paper figure 13: sending a snapshot', () => {
     chart.completeCheckpoint();
     expect(chart.context.log.base.index).toBe(5);
     expect(effectsOf(chart.step({ type: 'quorum.timeout' }), 'snapshot.end')).toMatchObject([{ to: 'b' }]);
-  });
-
-  it('keeps them even if the leader frees space meanwhile', () => {
-    const chart = sendingLeader({ settings: { checkpointEntries: 3, trailingEntries: 0, graceChecks: 3 } });
-    chart.endTurn();
-    for (let checks = 0; checks < 2; checks += 1) {
-      chart.step({ type: 'quorum.timeout' });
-      acknowledgeAll(chart, ['c']);
-    }
-    chart.completeCheckpoint({ isFreeingSpace: true });
-    expect(chart.context.log.base.index).toBe(5);
   });
 
   it('a follower that does not respond gets heartbeats, and no chunks until it responds', () => {
@@ -614,5 +627,87 @@ describe('Paper section 7: a cluster with snapshots', () => {
     network.elect('c', partition(['c', 'b']));
     expect(network.node('c').state).toBe('leader.serving');
     expect(network.store('c').items()).toEqual(network.store('b').items());
+  });
+});
+
+describe('Decision 0018: a follower without room for a snapshot', () => {
+  const mayDiscard = (chart: RaftChart) => {
+    chart.step({ type: 'heartbeat.timeout' });
+    const [send] = effectsOf(chart.endTurn(), 'snapshot.send');
+    return send!.mayDiscard === true;
+  };
+
+  it('may discard its state only while the other members respond, and count', () => {
+    const chart = sendingLeader();
+    expect(mayDiscard(chart)).toBe(true);
+    for (let checks = 0; checks < 2; checks += 1) {
+      chart.hear(chunkAnswer({ from: 'b', term: 2, index: 5, snapshotTerm: 1, next: 'k' }));
+      chart.step({ type: 'quorum.timeout' });
+    }
+    chart.hear(chunkAnswer({ from: 'b', term: 2, index: 5, snapshotTerm: 1, next: 'k' }));
+    expect(mayDiscard(chart)).toBe(false);
+    chart.hear(accepted({ from: 'c', term: 2, index: 8 }));
+    expect(mayDiscard(chart)).toBe(true);
+    chart.hear(accepted({ from: 'c', term: 2, index: 8, recovering: 7 }));
+    expect(mayDiscard(chart)).toBe(false);
+  });
+
+  const requestChange = (chart: RaftChart, change: { learners?: string[]; remove?: string[] }) =>
+    chart.step({
+      type: 'change.requested',
+      by: { node: 'a', term: 2, incarnation: 1, number: 1 },
+      floor: 1,
+      change: { type: 'change_members', add: [], learners: [], remove: [], ifIndex: null, ...change },
+    });
+
+  it('may not discard it during a membership change', () => {
+    const chart = sendingLeader();
+    requestChange(chart, { learners: ['d'] });
+    expect(mayDiscard(chart)).toBe(false);
+  });
+
+  it('does not count towards the majority of new voters', () => {
+    const chart = sendingLeader();
+    chart.hear(accepted({ from: 'b', term: 2, index: 2 }));
+    chart.endTurn();
+    expect(chart.context.progress.b).toMatchObject({ state: 'snapshot', match: 2 });
+    expect(JSON.stringify(requestChange(chart, { remove: ['c'] }))).toContain('no majority without b');
+  });
+
+  const permitted = chunk({ from: 'b', term: 3, checkpoint: checkpoint(9, 2), next: 'k', mayDiscard: true });
+
+  it.each([
+    { name: 'lacks the checkpoint', entries: logOfTerms(1, 1), message: permitted, discards: true },
+    { name: 'has nothing to discard', entries: [], message: permitted, discards: false },
+    {
+      name: 'has the checkpoint',
+      entries: logOfTerms(...Array(9).fill(2)),
+      message: permitted,
+      discards: false,
+    },
+    {
+      name: 'gets a late permission',
+      entries: logOfTerms(1),
+      message: { ...permitted, term: 2 },
+      discards: false,
+    },
+  ])('decides by its own log, too, if it $name', ({ entries, message, discards }) => {
+    const chart = new RaftChart({ restored: restored(3, entries) });
+    const { mayDiscard: _, ...plain } = permitted;
+    chart.hear(plain);
+    expect(mayDiscardState(chart.context, plain)).toBe(false);
+    chart.hear(message);
+    expect(mayDiscardState(chart.context, message)).toBe(discards);
+  });
+
+  it('takes no part in a first election afterwards, although its log is empty', () => {
+    const incoming = { index: 9, term: 2, after: 'k', leaderTerm: 3 };
+    const discarded = { ...restored(3, []), incoming, recovering: true };
+    const alone = new RaftChart({ voters: ['a'], restored: discarded });
+    alone.step({ type: 'election.timeout' });
+    expect(alone.context.term).toBe(3);
+    const request = preVoteRequest({ from: 'b', term: 3, lastIndex: 0, lastTerm: 0 });
+    const [response] = sent(new RaftChart({ restored: discarded }).hear(request), 'prevote.response');
+    expect(response?.message.granted).toBe(false);
   });
 });
