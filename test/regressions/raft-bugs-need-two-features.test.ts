@@ -5,7 +5,7 @@ import { chartActions } from '../../machines/chart.ts';
 import { appendChange } from '../../machines/raft/changes.ts';
 import { compactLog } from '../../machines/raft/checkpoints.ts';
 import type { RaftContext } from '../../machines/raft/context.ts';
-import { mayVoteFor } from '../../machines/raft/election.ts';
+import { isCandidateUpToDate, mayVoteFor } from '../../machines/raft/election.ts';
 import type { RaftEffect, RaftEvent } from '../../machines/raft/events.ts';
 import { acceptEntries } from '../../machines/raft/following.ts';
 import { raftMachine } from '../../machines/raft/raft.machine.ts';
@@ -32,6 +32,10 @@ function withOldVoters(context: RaftContext): RaftContext {
   const { outgoing, learners } = context.membership;
   if (outgoing.length === 0) return context;
   return { ...context, membership: { voters: outgoing, outgoing: [], learners } };
+}
+
+function asRecovered(context: RaftContext): RaftContext {
+  return { ...context, snapshots: { ...context.snapshots, recovering: 0 } };
 }
 
 const BUGS: readonly Bug[] = [
@@ -113,6 +117,19 @@ const BUGS: readonly Bug[] = [
     },
     search: 'a write and a promotion',
     failure: /Match Index/,
+  },
+  {
+    name: 'a node that has discarded its state votes by its empty log',
+    parts: {
+      guards: {
+        isUpToDate: guard('prevote.request', (context, event) =>
+          isCandidateUpToDate(asRecovered(context), event),
+        ),
+        mayVoteFor: guard('vote.request', (context, event) => mayVoteFor(asRecovered(context), event)),
+      },
+    },
+    search: 'former voters that discard their state',
+    failure: /Durability|Leader Completeness/,
   },
 ];
 

@@ -22,6 +22,8 @@ export type RaftNode = {
   readonly incarnation: number;
   /** How often this node may still lose its disk. Until then, its term can decrease. */
   readonly lossesLeft: number;
+  /** Until a node has discarded its state, its commit index can decrease. */
+  readonly discard: 'never' | 'possible' | 'done';
 };
 
 /** `state` is the content of the checkpoint. */
@@ -47,7 +49,7 @@ type ModelEvent =
 export type NodeEvent = (RaftEvent | ModelEvent) & {
   /** The responses to this message are in flight already. */
   readonly hasResponses?: true;
-  /** The content of a snapshot, which always fits into one chunk. */
+  /** The content of a snapshot, which is all in its last chunk. */
   readonly state?: readonly Entry[];
 };
 
@@ -198,10 +200,18 @@ export class Turn {
         node.disk = { ...node.disk, base: { index: effect.through, term: effect.term }, entries };
         break;
       }
+      case 'snapshot.stage': {
+        const { index, term } = effect.checkpoint;
+        node.disk = {
+          ...node.disk,
+          incoming: { index, term, after: effect.next, leaderTerm: node.disk.term },
+        };
+        break;
+      }
       case 'snapshot.install': {
         const { checkpoint } = effect;
         const base = { index: checkpoint.index, term: checkpoint.term };
-        node.disk = { ...node.disk, base, entries: [], checkpoint, state: cause.state ?? [] };
+        node.disk = { ...node.disk, base, entries: [], checkpoint, incoming: null, state: cause.state ?? [] };
         node.unsynced = [];
         break;
       }
@@ -250,7 +260,8 @@ export function restoreLog({ state, snapshot }: RaftNode): readonly Entry[] {
 }
 
 /** All that decides what a node does next. Timers, random numbers and statistics do not. */
-export function viewOf({ snapshot, disk, unsynced, state, incarnation, lossesLeft }: RaftNode): unknown {
+export function viewOf(node: RaftNode): unknown {
+  const { snapshot, disk, unsynced, state, incarnation, lossesLeft, discard } = node;
   const { value, context } = snapshot;
   const {
     log,
@@ -269,6 +280,7 @@ export function viewOf({ snapshot, disk, unsynced, state, incarnation, lossesLef
     value,
     incarnation,
     lossesLeft,
+    discard,
     // Their keys are "incarnation node".
     adminRequests: new Set(Object.entries(adminRequests).map(([key, number]) => [...key.split(' '), number])),
     log: [log.base, retainedEntries(log).map(entryView)],
@@ -279,6 +291,7 @@ export function viewOf({ snapshot, disk, unsynced, state, incarnation, lossesLef
       disk.term,
       disk.votedFor,
       disk.recovering === true,
+      disk.incoming,
       disk.base.index,
       disk.state.length,
       disk.entries.map(entryView),

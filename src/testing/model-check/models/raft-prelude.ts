@@ -29,6 +29,7 @@ const EVENT_PHRASES = {
 const UNDELIVERED_PHRASES = {
   'vote.response': ' The votes have not arrived.',
   'append.request': ' Its entries have not arrived.',
+  'snapshot.request': ' Its snapshot has not arrived.',
 } as const;
 
 /**

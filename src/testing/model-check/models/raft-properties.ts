@@ -155,7 +155,9 @@ function createDurability(initial: Membership): RaftProperty {
       if (nodes.every(({ storedMembership }) => storedMembership === undefined))
         return 2 * lacking.length < nodes.length;
       return lacking.every((candidate) => {
-        const voters = lacking.filter(({ stored }) => isUpToDate(candidate.stored, stored));
+        const voters = lacking.filter(
+          ({ node, stored }) => !node.disk.recovering && isUpToDate(candidate.stored, stored),
+        );
         return !isQuorumOf(
           candidate.storedMembership ?? initial,
           voters.map(({ context }) => context.settings.id),
@@ -211,7 +213,8 @@ const PERSISTENCE: RaftProperty = {
 export function invariantsOf(limits: RaftLimits, initial: Membership): readonly RaftProperty[] {
   return [
     ...SAFETY,
-    ...(limits['lost-disks'] === 0 ? [createDurability(initial), MATCH_INDEX] : []),
+    ...(limits['lost-disks'] === 0 ? [createDurability(initial)] : []),
+    ...(limits['lost-disks'] + limits.discards === 0 ? [MATCH_INDEX] : []),
     // A search with crashes leaves this out, so that it continues until it can show the harm, such as two leaders.
     ...(limits.crashes === 0 ? [PERSISTENCE] : []),
   ];
@@ -240,6 +243,10 @@ export const GOALS = {
       ({ node, log }, { committed }) =>
         node.state.length === committed.length && log.length === committed.length,
     ),
+  ),
+  discard: goal(
+    'a node discards its state',
+    someNode(({ node }) => node.discard === 'done'),
   ),
   change: goal('a membership change completes', (cluster) =>
     nodesOf(cluster).some(

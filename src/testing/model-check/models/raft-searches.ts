@@ -36,6 +36,13 @@ const N2_WRITES: PreludeStage = { node: 'n2', event: 'write', reaches: ['n3'] };
 const N2_RESTARTS: PreludeStage = { node: 'n2', event: 'crash' };
 
 const N2_COMPACTS: PreludeStage = { node: 'n2', event: 'checkpoint.requested', reaches: [] };
+const N1_SENDS_SNAPSHOT: PreludeStage = {
+  node: 'n1',
+  event: 'heartbeat.timeout',
+  until: 'snapshot.request',
+  staysInFlight: true,
+};
+const N3_GETS_SNAPSHOT = [N1_LEADS, N1_WRITES_TO_N2, N1_COMPACTS, { ...N1_SENDS_SNAPSHOT, reaches: ['n3'] }];
 const changeMembers = (type: 'add' | 'remove', node: string): PreludeStage => ({
   node: 'n1',
   event: { type, nodes: [node] },
@@ -227,6 +234,36 @@ const RULE_SEARCHES: readonly RaftSearch[] = [
   {
     name: 'a read after a lost disk',
     ...planSearch({ ...NO_EVENTS, deposed: 1, reads: 1, 'lost-disks': 1 }),
+  },
+  {
+    name: 'crashes and an election while a follower discards its state',
+    prelude: N3_GETS_SNAPSHOT,
+    limits: { discards: 1, timeouts: 1, crashes: 2 },
+    stopped: ['n1'],
+    goals: [GOALS.discard],
+  },
+  {
+    name: 'a removal while a follower discards its state',
+    prelude: N3_GETS_SNAPSHOT,
+    limits: { discards: 1, changes: 1 },
+    // Late copies of its responses could otherwise restart the follower's recovery without end.
+    replicas: ['n2'],
+    goals: [GOALS.discard, GOALS.change],
+  },
+  {
+    name: 'former voters that discard their state',
+    prelude: [
+      N1_LEADS,
+      { node: 'n1', event: { type: 'remove', nodes: ['n2', 'n3', 'n4'] }, reaches: ['n3', 'n4'] },
+      { node: 'n1', event: { type: 'add', nodes: ['n3', 'n4'] }, reaches: ['n3', 'n4'] },
+      N1_WRITES_ALONE,
+      N1_COMPACTS,
+      { ...N1_SENDS_SNAPSHOT, reaches: ['n3', 'n4'] },
+    ],
+    limits: { nodes: 4, discards: 2, timeouts: 1, crashes: 1 },
+    stopped: ['n1'],
+    replicas: [],
+    goals: [GOALS.discard],
   },
 ];
 

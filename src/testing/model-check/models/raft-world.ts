@@ -19,6 +19,8 @@ export type RaftLimits = {
   readonly crashes: number;
   /** How often the last node restarts with an empty disk. */
   readonly 'lost-disks': number;
+  /** How many of the last nodes may discard their log and their state once, to make room for a snapshot. */
+  readonly discards: number;
   /** How often an operator removes voters. */
   readonly changes: number;
   /** How often an operator adds a removed node as a learner, or promotes a learner. */
@@ -39,6 +41,7 @@ export const NO_EVENTS: RaftLimits = {
   reads: 0,
   crashes: 0,
   'lost-disks': 0,
+  discards: 0,
   changes: 0,
   additions: 0,
   checkpoints: 0,
@@ -47,7 +50,7 @@ export const NO_EVENTS: RaftLimits = {
 
 /** What the properties need to remember, and what may still happen. */
 export type RaftWorld = {
-  readonly left: Omit<RaftLimits, 'nodes' | 'deposed'>;
+  readonly left: Omit<RaftLimits, 'nodes' | 'deposed' | 'discards'>;
   /** The leader of each term. */
   readonly leaders: { readonly [term: number]: string };
   /** The committed log. An entry may be committed in a later term than its own. */

@@ -1,11 +1,12 @@
 import { InvariantViolation, invariant } from '../../../../machines/assert.ts';
 import type { RaftContext } from '../../../../machines/raft/context.ts';
 import { defersTo } from '../../../../machines/raft/election.ts';
-import type { Entry, RaftEvent } from '../../../../machines/raft/events.ts';
+import type { Entry, RaftEvent, SnapshotRequest } from '../../../../machines/raft/events.ts';
 import { termAt } from '../../../../machines/raft/log.ts';
 import { membershipOf } from '../../../../machines/raft/membership.ts';
 import { raftMachine } from '../../../../machines/raft/raft.machine.ts';
 import { markForwarded } from '../../../../machines/raft/reads.ts';
+import { mayDiscardState } from '../../../../machines/raft/snapshot-receiver.ts';
 import type { Membership } from '../../../../machines/raft/types.ts';
 import { createStepper, type Stepper } from '../../../runtime/step.ts';
 import { buildBounded, configOf } from '../../paths/config.ts';
@@ -44,7 +45,7 @@ const MAX_WRITES = 100;
  * @param writeBytes the size of a write, which decides how many entries fit into a message
  */
 export function createCluster(limits: RaftLimits, machine: Machine = raftMachine, writeBytes = 1): RaftModel {
-  const { nodes, deposed: _deposed, ...left } = limits;
+  const { nodes, deposed: _deposed, discards, ...left } = limits;
   const actors = Array.from({ length: nodes }, (_, i) => `n${i + 1}`);
   const initial = membershipOf(actors);
   const steppers = steppersOf(machine);
@@ -52,7 +53,7 @@ export function createCluster(limits: RaftLimits, machine: Machine = raftMachine
 
   function start(
     id: string,
-    { incarnation, disk, lossesLeft }: Pick<RaftNode, 'incarnation' | 'disk' | 'lossesLeft'>,
+    { incarnation, disk, lossesLeft, discard }: Omit<RaftNode, 'snapshot' | 'unsynced' | 'state'>,
   ): EventOutcome<RaftNode, NodeEvent> {
     const isEmpty = disk.term === 0 && disk.entries.length === 0;
     const { snapshot } = steppers.plain.start({
@@ -63,12 +64,23 @@ export function createCluster(limits: RaftLimits, machine: Machine = raftMachine
       ...(incarnation === 1 ? {} : { incarnation }),
       ...(isEmpty ? {} : { restored: disk }),
     });
-    const local = { snapshot, disk, unsynced: [], state: disk.state, incarnation, lossesLeft };
+    const local = { snapshot, disk, unsynced: [], state: disk.state, incarnation, lossesLeft, discard };
     return { local, sent: [], note: null };
   }
 
+  /** The node stores a first chunk, finds its disk full, and restarts without its log and its state if it may. */
+  function makeRoom(id: string, node: RaftNode, event: SnapshotRequest): EventOutcome<RaftNode, NodeEvent>[] {
+    if (node.discard !== 'possible') return [];
+    const chunk = { ...event, next: 'first chunk' };
+    const { local } = new Turn(steppers.plain, node).run(chunk, hasSeparateSync);
+    if (!mayDiscardState(local.snapshot.context, chunk)) return [];
+    const { term, votedFor, incoming } = local.disk;
+    const disk = { ...EMPTY_DISK, term, votedFor, incoming, recovering: true };
+    return [start(id, { ...node, disk, incarnation: node.incarnation + 1, discard: 'done' })];
+  }
+
   function step(id: string, node: RaftNode, event: NodeEvent): readonly EventOutcome<RaftNode, NodeEvent>[] {
-    const { snapshot, disk, incarnation, lossesLeft } = node;
+    const { snapshot, incarnation, lossesLeft } = node;
     const { term, leader, membership } = snapshot.context;
     const leads = snapshot.matches('leader');
     const origin = { node: id, incarnation, floor: 1 };
@@ -77,9 +89,11 @@ export function createCluster(limits: RaftLimits, machine: Machine = raftMachine
     ];
     switch (event.type) {
       case 'crash':
-        return [start(id, { incarnation: incarnation + 1, disk, lossesLeft })];
+        return [start(id, { ...node, incarnation: incarnation + 1 })];
       case 'lose-disk':
-        return [start(id, { incarnation: incarnation + 1, disk: EMPTY_DISK, lossesLeft: lossesLeft - 1 })];
+        return [
+          start(id, { ...node, incarnation: incarnation + 1, disk: EMPTY_DISK, lossesLeft: lossesLeft - 1 }),
+        ];
       case 'campaign':
         if (leads || snapshot.matches({ follower: 'following' })) return [];
         return runTurn({ type: 'election.timeout' });
@@ -108,6 +122,8 @@ export function createCluster(limits: RaftLimits, machine: Machine = raftMachine
       case 'remove':
       case 'transfer':
         return leads ? runTurn(toAdminRequest(node, event)) : [];
+      case 'snapshot.request':
+        return [...runTurn(event), ...makeRoom(id, node, event)];
       case 'prevote.request':
         if (!snapshot.matches({ candidate: 'preVote' })) return runTurn(event);
         return steppers.ties.flatMap((stepper) => runTurn(event, stepper));
@@ -128,6 +144,7 @@ export function createCluster(limits: RaftLimits, machine: Machine = raftMachine
         incarnation: 1,
         disk: EMPTY_DISK,
         lossesLeft: id === actors.at(-1) ? limits['lost-disks'] : 0,
+        discard: actors.indexOf(id) >= nodes - discards ? 'possible' : 'never',
       }),
     step(id, node, event) {
       try {
@@ -148,8 +165,8 @@ export function createCluster(limits: RaftLimits, machine: Machine = raftMachine
     // A node forwards a read only once. A duplicate would only get a second response.
     isRepeatable: ({ type }) => type !== 'requests.proposed',
     isDead,
-    remainder: ({ snapshot, lossesLeft }, event) =>
-      lossesLeft > 0 ? event : remainder(snapshot.context, event, hasSeparateSync),
+    remainder: ({ snapshot, lossesLeft, discard }, event) =>
+      lossesLeft > 0 || discard === 'possible' ? event : remainder(snapshot.context, event, hasSeparateSync),
     properties: invariantsOf(limits, initial),
   };
 }
