@@ -175,7 +175,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: 'members: a node without its log votes',
     file: 'machines/raft/recovery.ts',
-    search: 'return !isRecovering(context) || (candidateLastIndex === 0 && lastIndex(context.log) === 0);',
+    search: 'if (!isRecovering(context)) return true;',
     replace: 'return true;',
     test: 'test/regressions/restarted-without-its-log.test.ts',
     title: 'does not vote for a candidate that lacks committed entries',
@@ -221,10 +221,35 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: 'entries truncated that follow a snapshot which is being sent',
     file: 'machines/raft/checkpoints.ts',
-    search: 'if (firstMissing >= lowestRetainable) firstRetained = firstMissing;',
-    replace: 'if (firstMissing < lowestRetainable) firstRetained = firstMissing;',
+    search: 'if (firstMissing >= findTailStart(',
+    replace: 'if (firstMissing < findTailStart(',
     test: 'test/machines/raft/paper/7-snapshots.test.ts',
     title: 'keeps the log after the snapshot that is being sent, so that the follower can continue from it',
+  },
+  // A follower that discards its state endangers no committed entry.
+  {
+    name: 'discard: the emptied node is not recovering',
+    file: 'src/storage/contents.ts',
+    search: '      recovering: true,\n',
+    replace: '',
+    test: 'test/server/full-disk.test.ts',
+    title: 'discards that state',
+  },
+  {
+    name: 'discard: the emptied node joins a first election',
+    file: 'machines/raft/recovery.ts',
+    search: ' && context.snapshots.incoming === null',
+    replace: '',
+    test: 'test/machines/raft/paper/7-snapshots.test.ts',
+    title: 'takes no part in a first election',
+  },
+  {
+    name: 'discard: the leader always permits it',
+    file: 'machines/raft/snapshot-sender.ts',
+    search: 'isDispensable(context, chunk) ?',
+    replace: 'true ?',
+    test: 'test/machines/raft/paper/7-snapshots.test.ts',
+    title: 'only while the other members respond',
   },
   // A batch is on disk completely or not at all.
   {

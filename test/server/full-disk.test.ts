@@ -552,6 +552,7 @@ describe('a member that has no disk space for a snapshot beside its old state', 
     await start('n3');
     await cluster.ready('n3');
     expect(cluster.log('n3').match(/n3 has no space for a snapshot beside its old data/g)).toHaveLength(1);
+    expect(cluster.log('n1') + cluster.log('n2')).toContain('n3 is recovering');
 
     await succeed('n3', 'POST', '/leader', { to: 'n3' });
     await cluster.stop('n1');
@@ -784,6 +785,20 @@ it('a full node stops if it cannot write the removal of its garbage', async ({ s
   writeFileSync(join(root, 'other'), Buffer.alloc(15 * MIB));
 
   await expect.poll(() => cluster.failure('n1'), PATIENCE).toBe('planted');
+});
+
+it('the ballast grows with the data, up to half of the reserve', async ({ skip }) => {
+  const { directory } = await EmbeddedCluster.plan([]);
+  const root = mountAt(join(directory, 'disk'), 400) ?? skip('this user may not mount a file system');
+  const space = new DiskSpace(root);
+  const sizes: number[] = [];
+  for (const usedMib of [1, 40, 200]) {
+    space.measure(usedMib * MIB);
+    space.fillBallast();
+    await space.settle();
+    sizes.push(statSync(join(root, 'ballast')).size / MIB);
+  }
+  expect(sizes).toEqual([32, 40, 50]);
 });
 
 describe('a journal', () => {

@@ -1,3 +1,4 @@
+import assert from 'node:assert/strict';
 import type { Json } from '../../machines/json.ts';
 import type { Entry } from '../../machines/raft/events.ts';
 import type { Checkpoint, StateItem } from '../../machines/raft/types.ts';
@@ -5,6 +6,7 @@ import { loadEntries } from '../../src/replica/raft/applied-state.ts';
 import type { DiskWrite, StateChange } from '../../src/runtime/ports.ts';
 import { type DurableDisk, type Opened, openDisk } from '../../src/storage/durable-disk.ts';
 import type { Engine } from '../../src/storage/engine.ts';
+import { itemKey, stateTable, versionRange } from '../../src/storage/keys.ts';
 import { ChecksumCodec } from '../../src/storage/records.ts';
 import { recover } from '../../src/storage/recovery.ts';
 
@@ -141,7 +143,18 @@ export function readCheckpoint(disk: DurableDisk<Uint8Array>): unknown {
     if (after === null) break;
   }
   reader.close();
+  assert.equal(
+    reader.bytes,
+    items.reduce((sum, item) => sum + measureRecord(item), 0),
+    'the size of the state',
+  );
   return { at: reader.checkpoint, items: sorted(new Map(items)) };
+}
+
+function measureRecord([name, value]: StateItem): number {
+  const codec = new ChecksumCodec();
+  const key = itemKey(versionRange(stateTable(1), name), 1);
+  return key.length + codec.sizeOf(codec.encode(key, [name, value]));
 }
 
 function sorted<T>(map: ReadonlyMap<string, T>): (readonly [string, T])[] {
