@@ -2,6 +2,7 @@ import { chartActions } from '../../machines/chart.ts';
 import type { RaftContext } from '../../machines/raft/context.ts';
 import type { RaftEffect, RaftEvent } from '../../machines/raft/events.ts';
 import { raftMachine } from '../../machines/raft/raft.machine.ts';
+import { listStates } from '../../src/runtime/introspection/machines.ts';
 import {
   buildBounded,
   configOf,
@@ -11,7 +12,7 @@ import {
   stateConfig,
   transitionList,
 } from '../../src/testing/paths/config.ts';
-import { stateName, statesOf, transitionsOf } from '../../src/testing/paths/names.ts';
+import { stateName, transitionsOf } from '../../src/testing/paths/names.ts';
 
 /** Mechanical changes of the Raft chart: each use of an action is dropped, and each use of a guard is forced both ways. */
 
@@ -53,7 +54,7 @@ function rewriteChart(replace: (site: Site) => unknown): RaftMachine {
     rewriteActions(transition, 'actions', name);
     setTransitions(config, node, event, list.with(index, transition));
   }
-  for (const node of statesOf(raftMachine.root)) {
+  for (const node of listStates(raftMachine.root)) {
     for (const when of ['entry', 'exit'])
       rewriteActions(stateConfig(config, node), when, `${stateName(node)} ${when}`);
   }

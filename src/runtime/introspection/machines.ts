@@ -68,7 +68,7 @@ export function checkXStateVersion(value: unknown, name: string): void {
   );
 }
 
-/** A state and all states within it. */
+/** A state and all states within it, in the order of the config, outer states first. */
 export function listStates(state: AnyStateNode): AnyStateNode[] {
   return [state, ...Object.values(state.states).flatMap(listStates)];
 }

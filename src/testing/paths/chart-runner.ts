@@ -11,6 +11,7 @@ import {
 } from 'xstate';
 import { detectInvocationKind } from '../../runtime/introspection/invocation-kind.ts';
 import { guardText } from '../../runtime/introspection/labels.ts';
+import { listStates } from '../../runtime/introspection/machines.ts';
 import {
   configOf,
   createMachineFromConfig,
@@ -22,7 +23,7 @@ import {
 } from './config.ts';
 import { eventsIn, hasResult } from './events.ts';
 import type { PartialModel } from './model.ts';
-import { isChoice, type NamedTransition, statesOf, transitionsOf, typeName } from './names.ts';
+import { isChoice, type NamedTransition, transitionsOf, typeName } from './names.ts';
 import { createRecorder } from './recorder.ts';
 import { createTrace, type Outcome, occasionOf, type Runner, type Trigger, tryStep } from './runner.ts';
 
@@ -126,7 +127,8 @@ function listUntracked(machine: AnyStateMachine, state: AnyMachineSnapshot): Any
     .filter((type) => {
       const id = /^xstate\.(?:done\.actor|error\.actor|snapshot)\.(.*[^*])$/s.exec(type)?.[1];
       return (
-        id !== undefined && !statesOf(machine.root).some(({ invoke }) => invoke.some((one) => one.id === id))
+        id !== undefined &&
+        !listStates(machine.root).some(({ invoke }) => invoke.some((one) => one.id === id))
       );
     });
   return [...new Set([...delays, ...spawned])].map((type) => ({ type }));
@@ -173,7 +175,7 @@ function withoutData(machine: AnyStateMachine): AnyStateMachine {
     const copy = { ...list[index], guard, actions };
     setTransitions(config, node, event, list.with(index, copy));
   }
-  for (const node of statesOf(root)) {
+  for (const node of listStates(root)) {
     const state = stateConfig(config, node);
     Object.assign(state, {
       entry: keepStructure(state.entry),
@@ -187,7 +189,7 @@ function withoutData(machine: AnyStateMachine): AnyStateMachine {
       return { ...rest, src: typeof src === 'string' ? src : standInFor(src) };
     });
   }
-  const computed = statesOf(root)
+  const computed = listStates(root)
     .flatMap(({ after }: AnyStateNode) => after.map(({ delay }) => delay))
     .filter((delay) => isComputedDelay(machine, delay));
   const logics = Object.entries<AnyActorLogic>(implementations.actors as never);

@@ -1,7 +1,8 @@
 import type { AnyMachineSnapshot, AnyStateMachine, AnyStateNode, InputFrom } from 'xstate';
+import { listStates } from '../../runtime/introspection/machines.ts';
 import type { ChartStep } from '../../runtime/step.ts';
 import type { ChartRun, Driver } from './model.ts';
-import { isIdle, type NamedTransition, stateName, statesOf } from './names.ts';
+import { isIdle, type NamedTransition, stateName } from './names.ts';
 import { createRecorder, type Recorder } from './recorder.ts';
 import { isOwnChart, type PureStepper, stepperOf } from './stepper.ts';
 
@@ -68,7 +69,7 @@ export class Coverage<M extends AnyStateMachine> implements Driver<M> {
 
   report(): CoverageReport {
     const { machine, transitions: all } = this.#recorder;
-    const states = statesOf(machine.root).filter(({ type }) => type !== 'history');
+    const states = listStates(machine.root).filter(({ type }) => type !== 'history');
     const transitions = all.filter(({ transition }) => !isIdle(transition));
     const guarded = all.filter(({ transition }) => transition.guard !== undefined);
     return {

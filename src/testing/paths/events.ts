@@ -9,11 +9,12 @@ import type {
 } from 'xstate';
 import { detectInvocationKind } from '../../runtime/introspection/invocation-kind.ts';
 import { eventText } from '../../runtime/introspection/labels.ts';
+import { listStates } from '../../runtime/introspection/machines.ts';
 import { truncated } from '../../util/format.ts';
 import { ROUTE } from './config.ts';
 import { describeFieldsOf, describeMissingResult, watchFields } from './missing.ts';
 import type { PartialModel } from './model.ts';
-import { stateName, statesOf } from './names.ts';
+import { stateName } from './names.ts';
 import { endedChildOf, isDelay, pendingOf } from './pending.ts';
 
 type Event = { readonly type: string; readonly [field: string]: unknown };
@@ -75,7 +76,7 @@ export function eventsIn<M extends AnyStateMachine>(
 
 /** The descriptors of all transitions. `machine.events` lacks those that only declare an event as ignored. */
 function listDeclared({ root }: AnyStateMachine): string[] {
-  return statesOf(root)
+  return listStates(root)
     .flatMap(({ transitions }) => [...transitions.keys()])
     .filter((descriptor) => !descriptor.startsWith('xstate.'));
 }

@@ -1,5 +1,6 @@
 import { greatest } from 'd3-array';
 import type { AnyMachineSnapshot, AnyStateNode } from 'xstate';
+import { listStates } from '../../runtime/introspection/machines.ts';
 import { stateText } from '../../runtime/plain-data.ts';
 import { counted, formatNumber } from '../../util/format.ts';
 import { hasResult, isHandledIn, listChildren } from './events.ts';
@@ -7,15 +8,7 @@ import type { Exploration } from './exploration.ts';
 import { nameOf } from './found-path.ts';
 import type { GoalKind } from './goals.ts';
 import { describeMissingResult } from './missing.ts';
-import {
-  type ChartTransition,
-  canRest,
-  isChoice,
-  isIdle,
-  stateName,
-  statesOf,
-  transitionsOf,
-} from './names.ts';
+import { type ChartTransition, canRest, isChoice, isIdle, stateName, transitionsOf } from './names.ts';
 import { isOpen, isRecorded } from './runner.ts';
 import { getDefaultMaxStates, type Search } from './search.ts';
 import { serializeControlState } from './serialize.ts';
@@ -46,7 +39,7 @@ export function findGaps({ real, chart, mutated, isComplete }: Exploration): Gap
   const has = (kind: GoalKind, name: string) => searches.some(({ goals }) => goals.has(kind, name));
   const isReached = (node: AnyStateNode) =>
     has('rest', stateName(node)) || (isChoice(node) && has('enter', stateName(node)));
-  const states = statesOf(root)
+  const states = listStates(root)
     .filter((node) => canRest(node) && !isReached(node))
     .map(stateName);
   const untaken = (isRecorded(model) ? transitionsOf(root) : [])

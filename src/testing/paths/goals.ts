@@ -1,7 +1,8 @@
 import type { AnyStateMachine, AnyStateNode } from 'xstate';
+import { listStates } from '../../runtime/introspection/machines.ts';
 import { listChildren } from './events.ts';
 import type { PartialModel } from './model.ts';
-import { canRest, isChoice, isIdle, stateName, statesOf, transitionsOf } from './names.ts';
+import { canRest, isChoice, isIdle, stateName, transitionsOf } from './names.ts';
 import { endedChildOf } from './pending.ts';
 import { isOpen, occasionOf, type Trace } from './runner.ts';
 import type { Visit } from './visit.ts';
@@ -16,7 +17,7 @@ export function listGoals({ root }: AnyStateMachine): string[] {
       ...(isIdle(transition) ? [] : [`take ${name}`]),
       ...(transition.guard === undefined || event === null ? [] : [`refuse ${name}`]),
     ]),
-    ...statesOf(root)
+    ...listStates(root)
       .filter((node) => canRest(node) && !isChoice(node))
       .map((node) => `rest ${stateName(node)}`),
   ];

@@ -1,4 +1,5 @@
 import type { AnyStateMachine, AnyStateNode } from 'xstate';
+import { listStates } from '../../runtime/introspection/machines.ts';
 import { messageOf } from '../../util/format.ts';
 import {
   buildBounded,
@@ -13,7 +14,7 @@ import {
 } from './config.ts';
 import type { Path } from './found-path.ts';
 import { driverOf, type Reference } from './model.ts';
-import { isIdle, type NamedTransition, stateName, statesOf, transitionsOf, typeName } from './names.ts';
+import { isIdle, type NamedTransition, stateName, transitionsOf, typeName } from './names.ts';
 import { refuseAbstract, takePath } from './paths.ts';
 
 /** The kinds of mutants. */
@@ -35,7 +36,7 @@ export type Mutant<M extends AnyStateMachine> = {
  * transition that does nothing and hides no other one, and setting a target that the transition already has.
  */
 export function mutantsOf<M extends AnyStateMachine>(machine: M): Mutant<M>[] {
-  const nodes = statesOf(machine.root);
+  const nodes = listStates(machine.root);
   const leaves = nodes.filter(({ type }) => type === 'atomic' || type === 'final');
   return [
     ...transitionsOf(machine.root).flatMap((transition) => ofTransition(machine, transition, leaves)),

@@ -1,5 +1,6 @@
 import type { AnyStateMachine, AnyStateNode } from 'xstate';
 import { eventText } from '../../runtime/introspection/labels.ts';
+import { listStates } from '../../runtime/introspection/machines.ts';
 
 /** The type of transitions in the nodes of a chart. */
 export type ChartTransition = AnyStateNode['transitions'] extends Map<string, (infer T)[]> ? T : never;
@@ -20,11 +21,6 @@ export function stateName(node: AnyStateNode): string {
   return node.path.length === 0 ? '(root)' : node.path.join('.');
 }
 
-/** All states of a chart in the order of the config, outer states first. */
-export function statesOf(node: AnyStateNode): AnyStateNode[] {
-  return [node, ...Object.values(node.states).flatMap(statesOf)];
-}
-
 /** The states that a chart enters first, before any eventless transition. */
 export function initialStatesOf(node: AnyStateNode): AnyStateNode[] {
   const inner = node.type === 'compound' ? node.initial.target : Object.values(node.states);
@@ -33,7 +29,7 @@ export function initialStatesOf(node: AnyStateNode): AnyStateNode[] {
 
 /** All transitions of a chart, in the order of the config. */
 export function transitionsOf(root: AnyStateNode): NamedTransition[] {
-  return statesOf(root).flatMap((node) => [
+  return listStates(root).flatMap((node) => [
     ...[...node.transitions].flatMap(([event, list]) => named(node, event, list)),
     ...named(node, null, node.always ?? []),
   ]);
@@ -94,7 +90,7 @@ export function listUnimplemented({ root, implementations }: AnyStateMachine) {
     ...transitionsOf(root).map(({ transition }) => transition.guard),
     ...Object.values(implementations.guards),
   ];
-  const delays = statesOf(root).flatMap(({ after }) => after.map(({ delay }) => delay));
+  const delays = listStates(root).flatMap(({ after }) => after.map(({ delay }) => delay));
   return {
     guards: lacking(guards.flatMap(namesIn), implementations.guards),
     delays: lacking(delays, implementations.delays),

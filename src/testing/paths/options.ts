@@ -1,8 +1,8 @@
 import type { AnyStateMachine } from 'xstate';
+import { listStates } from '../../runtime/introspection/machines.ts';
 import { inWords } from '../../util/usage.ts';
 import { ANONYMOUS, dataText } from './events.ts';
 import type { PartialModel } from './model.ts';
-import { statesOf } from './names.ts';
 import { endedChildOf } from './pending.ts';
 import type { Search } from './search.ts';
 
@@ -54,7 +54,7 @@ export function checkNames({ model, actorNames, visits, failures, missing }: Sea
   const { root, implementations, events } = model.machine;
   const actors = [
     ...Object.keys(implementations.actors),
-    ...statesOf(root).flatMap(({ invoke }) => invoke.flatMap(({ id, src }) => [String(src), id])),
+    ...listStates(root).flatMap(({ invoke }) => invoke.flatMap(({ id, src }) => [String(src), id])),
     ...events.flatMap((type) => endedChildOf(type) ?? []),
     ...actorNames,
   ].filter((name) => !/^xstate\.invoke\.|^x:\d+$/.test(name));

@@ -1,10 +1,10 @@
 import type { AnyEventObject, AnyMachineSnapshot, AnyStateMachine, AnyStateNode } from 'xstate';
-import { checkXStateVersion } from '../../runtime/introspection/machines.ts';
+import { checkXStateVersion, listStates } from '../../runtime/introspection/machines.ts';
 import { messageOf } from '../../util/format.ts';
 import { eventsIn, type Occasion, watchedVersionOf } from './events.ts';
 import { describeUnprovided, MISSING_INPUT, noteMissing, trackMissing, watchFields } from './missing.ts';
 import type { PartialModel } from './model.ts';
-import { listUnimplemented, type NamedTransition, statesOf } from './names.ts';
+import { listUnimplemented, type NamedTransition } from './names.ts';
 import { createRecorder } from './recorder.ts';
 import { collectValues } from './seeds.ts';
 import { isOwnChart, type PureStepper, stepperOf } from './stepper.ts';
@@ -140,7 +140,7 @@ function findLacking(
   const id = /^Unable to send event to actor '(.*)' from/.exec(message)?.[1];
   if (id === undefined) return null;
   const { src } =
-    statesOf(root)
+    listStates(root)
       .flatMap(({ config }) => [config.invoke ?? []].flat())
       .find((one) => one.id === id) ?? {};
   if (typeof src === 'string' && implementations.actors[src] === undefined) return ['actor', src];

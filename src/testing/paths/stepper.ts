@@ -12,10 +12,10 @@ import {
   type SnapshotFrom,
 } from 'xstate';
 import { createSeededReadings, withReadings } from '../../host/virtual-globals.ts';
-import { checkXStateVersion } from '../../runtime/introspection/machines.ts';
+import { checkXStateVersion, listStates } from '../../runtime/introspection/machines.ts';
 import { type ChartStep, createStepper, type Stepper } from '../../runtime/step.ts';
 import { noteMissing } from './missing.ts';
-import { statesOf, typeName } from './names.ts';
+import { typeName } from './names.ts';
 import { pendingOf, type ResolvedAction, trackPending } from './pending.ts';
 import { findFreeSeed, recordSeed } from './seeds.ts';
 
@@ -46,7 +46,7 @@ export function isOwnChart({ root, implementations }: AnyStateMachine): boolean 
   );
   // A user's machine may have no actions at all, and use history states, which our stepper lacks.
   if (pure.size === 0) return false;
-  return statesOf(root).every(({ config, invoke, entry, exit, transitions, always = [] }) => {
+  return listStates(root).every(({ config, invoke, entry, exit, transitions, always = [] }) => {
     const actions = [...transitions.values(), always].flat().flatMap((transition) => transition.actions);
     const names = [...entry, ...exit, ...actions].map(typeName);
     const waits = invoke.length > 0 || config.after !== undefined;

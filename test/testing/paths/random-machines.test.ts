@@ -2,6 +2,7 @@ import fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { type AnyMachineSnapshot, type AnyStateMachine, assign, createMachine } from 'xstate';
 import { getShortestPaths } from 'xstate/graph';
+import { listStates } from '../../../src/runtime/introspection/machines.ts';
 import {
   Coverage,
   coverageFaults,
@@ -11,7 +12,6 @@ import {
   takePath,
   takeWalk,
 } from '../../../src/testing/paths/index.ts';
-import { statesOf } from '../../../src/testing/paths/names.ts';
 import { randomMachine } from '../../runtime/accelerate/random-machine.ts';
 import { Tape } from '../../runtime/accelerate/tape.ts';
 import { Calls } from '../../runtime/accelerate/user-functions.ts';
@@ -99,7 +99,7 @@ it('Coverage and the mutants accept every machine, and fail only where the machi
       const coverage = new Coverage(machine);
       expect(walk(coverage)).toEqual(walk(driverOf(machine)));
       expect(coverage.report().runs).toBe(1);
-      if (statesOf(machine.root).length < 5) mutantsOf(machine);
+      if (listStates(machine.root).length < 5) mutantsOf(machine);
     },
   );
   // A machine with only pure actions and an empty `after`.

@@ -1,7 +1,8 @@
 import { type AnyEventObject, type AnyMachineSnapshot, type AnyStateMachine, pathToStateValue } from 'xstate';
 import { withoutConsole } from '../../../host/virtual-globals.ts';
+import { listStates } from '../../../runtime/introspection/machines.ts';
 import { eventsIn, listChildren } from '../../../testing/paths/events.ts';
-import { listUnimplemented, type NamedTransition, statesOf } from '../../../testing/paths/names.ts';
+import { listUnimplemented, type NamedTransition } from '../../../testing/paths/names.ts';
 import { endedChildOf, pendingOf, withPending } from '../../../testing/paths/pending.ts';
 import { createRecorder } from '../../../testing/paths/recorder.ts';
 import { FieldValues } from '../../../testing/paths/serialize.ts';
@@ -144,7 +145,7 @@ function probe(machine: AnyStateMachine, input: Placeholder, placeholders: Place
 
   explore(() => ({ snapshot: withSpreadInput(recorder.start(input.value).snapshot, input, machine) }));
   // A step that throws may hide the states behind it.
-  for (const node of statesOf(recorder.machine.root)) {
+  for (const node of listStates(recorder.machine.root)) {
     if (visited.has(node) || node.type !== 'atomic') continue;
     const value = pathToStateValue(node.path);
     explore(() => ({ snapshot: recorder.machine.resolveState({ value, context: context ?? {} }) }));
