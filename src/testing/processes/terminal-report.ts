@@ -14,6 +14,7 @@ const SHOWN_ERRORS = 6;
 const SHOWN_TYPES = 4;
 const REFUSED = 'refused: no such key, or the cas did not match; ';
 const LEGEND = 'failed: not applied; unknown: may have been applied';
+const SCOPE = '  During the load, without the later requests that test progress:';
 
 export type Reported = {
   readonly source: RunSource;
@@ -54,6 +55,7 @@ function listSections(runs: readonly Reported[], written: readonly Fact[], isVal
   const { source, summary } = run;
   if (isValid) return [formatPairs([...source.verdict.figures, ...summarize(summary), ...written])];
   return [
+    [SCOPE],
     operationLines(summary),
     formatPairs(rowsOf(source, summary)),
     errorLines(summary),
