@@ -45,6 +45,7 @@ export class ChartClient {
   /** The functions that cancel the running timers, by the names of the timers. */
   readonly #timers = new Map<string, () => void>();
   #open: OpenOperation | null = null;
+  readonly #awaited = new Set<string>();
   #hasStopped = false;
 
   constructor(protocol: ProtocolDefinition, id: string, deps: ChartClientDependencies) {
@@ -58,13 +59,20 @@ export class ChartClient {
     return this.#open;
   }
 
+  /** The nodes that the latest operation has asked since the client last received a message. */
+  get awaited(): ReadonlySet<string> {
+    return this.#awaited;
+  }
+
   /** Gives an idle client its next operation. */
   perform(node: string, request: Request, onCompletion: OnCompletion): void {
     this.#open = { node, request, onCompletion, asked: new Set() };
+    this.#awaited.clear();
     this.#step({ type: 'operation', node, request: request as JsonEvent });
   }
 
   receive(src: string, body: JsonEvent): void {
+    this.#awaited.clear();
     this.#step({ type: 'message', src, body });
   }
 
@@ -86,7 +94,10 @@ export class ChartClient {
         );
     }
     for (const { dest, body } of step.sent) {
-      if (this.#deps.nodes.includes(dest)) this.#open?.asked.add(dest);
+      if (this.#open !== null && this.#deps.nodes.includes(dest)) {
+        this.#open.asked.add(dest);
+        if (step.completion === null) this.#awaited.add(dest);
+      }
       this.#deps.send(dest, body);
     }
     if (step.completion === null) return;

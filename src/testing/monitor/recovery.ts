@@ -271,6 +271,7 @@ export class Recovery {
       drawCall: (client) => clients.drawn.next(client),
       begin: (client, call) => clients.begin(client, call, recorder),
       listOpen: () => clients.listOpen(),
+      listAwaited: (client) => [...(clients.charts.get(client)?.awaited ?? [])],
       giveUp: () => clients.giveUp(),
       history: () => recorder.events,
       hasLateReply: (client) => clients.hasLateReply(client),

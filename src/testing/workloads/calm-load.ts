@@ -63,6 +63,8 @@ export type CalmCluster = {
   /** Begins a call. `outcome` returns null until it has ended. */
   begin(client: number, call: Call): { readonly name: string; outcome(): CallOutcome | null };
   listOpen(): readonly OpenCall[];
+  /** The nodes that a client chart has asked for its latest operation since it last received a message. */
+  listAwaited(client: string): readonly string[];
   /** Ends the open calls of clients without a chart, as a timeout does. */
   giveUp(): void;
   history(): readonly HistoryEvent[];
@@ -84,6 +86,9 @@ type Kind = {
   /** How often a server has not served it, although it was the only new request. */
   refusals: number;
 };
+
+/** A call that the rule has begun. */
+type Begun = { readonly kind: Kind; readonly call: OpenCall; outcome(): CallOutcome | null };
 
 const TICK_MS = 20;
 /** More clients share the operations of this many, so that a model's checker can decide the history. */
@@ -107,6 +112,8 @@ const DOUBTS: { readonly [doubt in Doubt | 'rare kind']: string } = {
 
 const ADVICE = {
   chart: `Either the nodes are stuck, or the client is: ${CLIENT_MUST_COMPLETE}`,
+  'chart that gives up':
+    'The client chart gave up, but a timeout is no reply. A busy node must keep the request, or reply with an error. If nodes may ignore requests, declare mayIgnoreRequests: true, or let the chart retry',
   default:
     'A busy node must keep the request, or reply with an error. If nodes may ignore requests, declare mayIgnoreRequests: true, or add a client chart that retries',
   program:
@@ -120,10 +127,13 @@ export class CalmLoad {
   readonly #cluster: CalmCluster;
   readonly #kinds = new Map<string, Kind>();
   /** The calls whose outcomes have not been counted yet. */
-  readonly #calls = new Set<{ readonly kind: Kind; outcome(): CallOutcome | null }>();
+  readonly #calls = new Set<Begun>();
+  /** The latest call of each client chart, if it needs a reply even after the chart has given up. */
+  readonly #ofCharts = new Map<number, Begun>();
+  /** The calls that have not blocked before their charts gave up. Asking the model is a search. */
+  readonly #unblocked = new WeakSet<Begun>();
   #doubt: keyof typeof DOUBTS | null = null;
-  /** Whether a client chart has ended an operation with the error 0, in a run without faults. */
-  #hasGivenUp = false;
+  #hasGivenUpBlocked = false;
   /** The number of backoffs in this try. */
   #backoffs = 0;
   /** The position of the server that has served a single request last. */
@@ -149,8 +159,10 @@ export class CalmLoad {
     const doubt = this.#doubt && `progress was not fully checked, because ${DOUBTS[this.#doubt]}`;
     const waivers = [
       ...types.map((one) => `"${one}" was not required, because the nodes reply with the error 10`),
-      ...(this.#toleratesSilence ? ['missing replies were allowed, because nodes may ignore requests'] : []),
-      ...(this.#hasGivenUp ? ['a reply may be missing, because a client chart gave up without a fault'] : []),
+      ...(cluster.mayIgnoreRequests
+        ? ['missing replies were allowed, because nodes may ignore requests']
+        : []),
+      ...(this.#hasGivenUpBlocked ? ['a blocked request needed no reply once its client chart gave up'] : []),
     ];
     return [
       doubt ? limited(rule, 'excuse', doubt) : held(rule),
@@ -163,17 +175,13 @@ export class CalmLoad {
     return this.#tryTwice(script, 0);
   }
 
-  get #toleratesSilence(): boolean {
-    return this.#cluster.mayIgnoreRequests && this.#cluster.clientKind !== 'chart';
-  }
-
   *#tryTwice(script: Script | undefined, bursts: number): Waiting<Stall | null> {
     const cluster = this.#cluster;
     const recoveredMs = cluster.nowMs() + cluster.limitMs;
     if (cluster.hadFaults) yield* this.#giveUp();
     const stall = yield* this.#try(script, bursts);
     // A client chart keeps its operation, which has had the time to recover.
-    const isFinal = stall?.cause.kind === 'missing-reply' && cluster.clientKind === 'chart';
+    const isFinal = stall?.cause.kind === 'missing-reply' && this.#isKeptByChart(stall.cause.call);
     if (stall === null || isFinal || !cluster.hadFaults) return stall;
     yield* this.#giveUp();
     yield { ms: Math.max(0, recoveredMs - cluster.nowMs()) };
@@ -219,11 +227,11 @@ export class CalmLoad {
     const cluster = this.#cluster;
     const deadlineMs = cluster.nowMs() + cluster.limitMs;
     for (let left = cluster.bursts.singles ?? 0; left > 0 && !cluster.isOver(); left -= 1) {
-      this.#sendNext(cluster.listIdle()[0] ?? cluster.reserveClient());
+      this.#sendNext(this.#listIdle()[0] ?? cluster.reserveClient());
       const stall = yield* this.#pause();
       if (stall !== null) return stall;
     }
-    while (cluster.listIdle().length < cluster.bursts.clients) cluster.reserveClient();
+    while (this.#listIdle().length < cluster.bursts.clients) cluster.reserveClient();
     // These requests have been open since the first look. Each of their replies renews the time limit.
     let waiting: readonly OpenCall[] | undefined;
     let replyDeadlineMs = deadlineMs;
@@ -232,6 +240,8 @@ export class CalmLoad {
       let stall = yield* this.#pause();
       // Each further pause would only run into the same limit.
       if (stall === null && count < least && this.#doubt !== 'search limit') continue;
+      // A node may still be busy with the burst, although it has replied.
+      if (stall === null && !isFirstLook) yield this.#backOff();
       for (const kind of this.#kinds.values())
         stall ??= yield* this.#askInTurn(kind, () => this.#drawCallOf(kind));
       if (stall !== null) return stall;
@@ -249,7 +259,6 @@ export class CalmLoad {
       if (queued !== undefined && cluster.nowMs() >= replyDeadlineMs) return this.#blameSilence(queued);
       if (isLate && refused !== undefined) return this.#blameRefusals(refused);
       isFirstLook = false;
-      yield this.#backOff();
     }
     this.#doubt = 'rare kind';
     return null;
@@ -273,7 +282,7 @@ export class CalmLoad {
 
   /** A client sends only what its own replies allow, so there may be none that can. */
   #drawCallOf({ name }: Kind): [client: number, call: Call | null] {
-    const idle = this.#cluster.listIdle();
+    const idle = this.#listIdle();
     for (let draws = 0; draws < MAX_DRAWS && idle.length > 0; draws += 1) {
       const client = idle[draws % idle.length]!;
       const call = this.#cluster.drawCall(client);
@@ -286,9 +295,9 @@ export class CalmLoad {
     const cluster = this.#cluster;
     const { prng, bursts } = cluster;
     // If all clients wait, only a new one can unblock them.
-    if (cluster.listIdle().length === 0) cluster.reserveClient();
+    if (this.#listIdle().length === 0) cluster.reserveClient();
     for (let tick = 0; tick < bursts.ticks && !cluster.isOver(); tick += 1) {
-      const idle = cluster.listIdle();
+      const idle = this.#listIdle();
       const scale = Math.min(1, Math.max(MAX_ACTIVE_CLIENTS, bursts.clients) / idle.length);
       const share = scale * prng.pick(bursts.shares);
       const gapMs = bursts.gapsMs[tick % bursts.gapsMs.length]!;
@@ -307,7 +316,7 @@ export class CalmLoad {
     const { limitMs } = cluster;
     const patienceMs = Math.min(PATIENCE_MS, limitMs);
     this.#doubt = null;
-    if (this.#toleratesSilence) {
+    if (cluster.mayIgnoreRequests && cluster.clientKind !== 'chart') {
       const ms = Math.max(patienceMs, Math.min(patienceMs * 2 ** this.#backoffs, limitMs / 4));
       yield { ms, isDone: () => this.#listOpen().length === 0 };
       yield* this.#giveUp();
@@ -330,6 +339,7 @@ export class CalmLoad {
 
   *#giveUp(): Waiting<void> {
     const cluster = this.#cluster;
+    this.#ofCharts.clear();
     if (cluster.clientKind === 'chart' || cluster.listOpen().length === 0) return;
     cluster.giveUp();
     yield { ms: PATIENCE_MS, isDone: () => cluster.listOpen().length === 0 };
@@ -354,13 +364,15 @@ export class CalmLoad {
   }
 
   #send(client: number, call: Call, kind: Kind): void {
-    const { name, outcome } = this.#cluster.begin(client, { ...call, timeoutMs: NO_TIMEOUT_MS });
+    const cluster = this.#cluster;
+    const { name, outcome } = cluster.begin(client, { ...call, timeoutMs: NO_TIMEOUT_MS });
     kind.latest = { client: name, node: call.node, request: call.request };
-    this.#calls.add({ kind, outcome });
+    const begun = { kind, call: kind.latest, outcome };
+    this.#calls.add(begun);
+    if (cluster.clientKind === 'chart' && !cluster.mayIgnoreRequests) this.#ofCharts.set(client, begun);
   }
 
   #countOutcomes(): void {
-    const { clientKind, hadFaults } = this.#cluster;
     for (const call of this.#calls) {
       const { kind } = call;
       const outcome = call.outcome();
@@ -370,14 +382,66 @@ export class CalmLoad {
       if (hasDefiniteResult(outcome) || (isRefusal && this.#cluster.workload.refusalsServe))
         kind.isServed = true;
       kind.hasError10 ||= isUnsupported(outcome);
-      this.#hasGivenUp ||= hasErrorCode(outcome, ERROR.timeout) && clientKind === 'chart' && !hadFaults;
     }
   }
 
   /** Where each node serves by itself, a client chart may belong to a node that is away. */
   #listOpen(): readonly OpenCall[] {
     const { workload, away } = this.#cluster;
-    return this.#cluster.listOpen().filter(({ node }) => workload.needs !== 'one' || !away.includes(node));
+    const open = this.#cluster
+      .listOpen()
+      .filter(({ node }) => workload.needs !== 'one' || !away.includes(node));
+    const givenUp = this.#findGivenUp();
+    // `check` copies requests, but a call must be the same one before and after its chart gives up.
+    const begun = [...this.#ofCharts.values()].map(({ call }) => call);
+    const kept = open.map((one) => begun.find(({ client }) => client === one.client) ?? one);
+    return [...kept, ...givenUp.values()];
+  }
+
+  /** A client that has given up makes no further call, so the next message to it is the late reply. */
+  #listIdle(): number[] {
+    const givenUp = this.#findGivenUp();
+    return this.#cluster.listIdle().filter((client) => !givenUp.has(client));
+  }
+
+  /** The requests that client charts have given up, and to which a running node still owes a reply, by their clients. */
+  #findGivenUp(): Map<number, OpenCall> {
+    const { away, listAwaited } = this.#cluster;
+    const givenUp = new Map<number, OpenCall>();
+    for (const [client, begun] of this.#ofCharts) {
+      const outcome = begun.outcome();
+      if (outcome === null) continue;
+      const node = listAwaited(begun.call.client).find((one) => !away.includes(one));
+      if (node === undefined || !hasErrorCode(outcome, ERROR.timeout) || this.#hasBlocked(begun))
+        this.#ofCharts.delete(client);
+      else givenUp.set(client, { ...begun.call, node });
+    }
+    return givenUp;
+  }
+
+  /** Whether a client's latest call can block, and some request was blocked at a moment while it was open. */
+  #hasBlocked(begun: Begun): boolean {
+    const { workload } = this.#cluster;
+    if (workload.mustWait === undefined || this.#unblocked.has(begun)) return false;
+    const history = this.#cluster.history();
+    const first = history.findLastIndex((one) => one.type === 'invoke' && one.client === begun.call.client);
+    const last = history.findIndex((one, index) => index > first && one.process === history[first]!.process);
+    const canBlock = this.#listQueued([begun.call]).length === 0;
+    for (let end = first + 1; canBlock && end <= last; end += 1) {
+      const earlier = history.slice(0, end);
+      if (!workload.mustWait(listUnknown(earlier), earlier, ({ completion }) => completion !== undefined))
+        continue;
+      this.hasExcused = true;
+      this.#hasGivenUpBlocked = true;
+      return true;
+    }
+    this.#unblocked.add(begun);
+    return false;
+  }
+
+  #isKeptByChart({ client }: OpenCall): boolean {
+    const cluster = this.#cluster;
+    return cluster.clientKind === 'chart' && cluster.listOpen().some((one) => one.client === client);
   }
 
   /** Those of these requests that can only be queued behind another one. */
@@ -406,9 +470,11 @@ export class CalmLoad {
   #blameSilence(call: OpenCall): Stall {
     const { limitMs, away, clientKind } = this.#cluster;
     const { client, node, request } = call;
-    const when = `within ${limitMs / 1000} s on a calm network${describeAway(away)}. ${ADVICE[clientKind]}`;
+    const isKept = this.#isKeptByChart(call);
+    const advice = ADVICE[clientKind === 'chart' && !isKept ? 'chart that gives up' : clientKind];
+    const when = `within ${limitMs / 1000} s on a calm network${describeAway(away)}. ${advice}`;
     const cause = { kind: 'missing-reply', call } as const;
-    return clientKind === 'chart'
+    return isKept
       ? { nodes: [client], problem: `did not complete its "${request.type}" ${when}`, cause }
       : { nodes: [node], problem: `never replied to the "${request.type}" of ${client} ${when}`, cause };
   }
@@ -417,13 +483,9 @@ export class CalmLoad {
   #mayWaitForAbandoned(): boolean {
     const cluster = this.#cluster;
     if (cluster.workload.mustWait === undefined) return false;
-    const unknown = operations(cluster.history(), false).filter(({ outcome }) => outcome === 'info');
-    const calls = unknown.map(({ invocation: { client, node, f, value } }) => ({
-      client: client!,
-      node: node!,
-      request: { ...(value as object), type: f },
-    }));
-    if (calls.length <= cluster.listOpen().length || !this.#blocks(calls)) return false;
+    const calls = listUnknown(cluster.history());
+    if (calls.length <= cluster.listOpen().length + this.#findGivenUp().size || !this.#blocks(calls))
+      return false;
     this.#doubt ??= 'unknown outcome';
     return true;
   }
@@ -436,9 +498,9 @@ export class CalmLoad {
     const cluster = this.#cluster;
     if (cluster.workload.mustWait === undefined) return false;
     const history = cluster.history();
-    const open = cluster
-      .listOpen()
-      .map(({ client }) => history.findLast((one) => one.type === 'invoke' && one.client === client));
+    const open = [...cluster.listOpen(), ...this.#findGivenUp().values()].map(({ client }) =>
+      history.findLast((one) => one.type === 'invoke' && one.client === client),
+    );
     const excuse = cluster.workload.mustWait(calls, history, ({ invocation, completion }) => {
       if (open.includes(invocation)) return false;
       const hasReply = completion !== undefined && completion.error !== 'no reply';
@@ -448,6 +510,16 @@ export class CalmLoad {
     this.hasExcused ||= excuse !== false;
     return excuse !== false;
   }
+}
+
+/** The calls that are open, or have ended with an unknown outcome. */
+function listUnknown(history: readonly HistoryEvent[]): OpenCall[] {
+  const unknown = operations(history, false).filter(({ outcome }) => outcome === 'info');
+  return unknown.map(({ invocation: { client, node, f, value } }) => ({
+    client: client!,
+    node: node!,
+    request: { ...(value as object), type: f },
+  }));
 }
 
 function isSameCall(one: OpenCall, other: OpenCall): boolean {

@@ -63,6 +63,11 @@ export function describeStall({ nodes, problem }: Stall): string {
   return `${nodes.join(', ')} ${problem}`;
 }
 
+/** The client whose request has got no reply, if that is the problem. */
+export function findWaitingClient({ cause }: Stall): string | undefined {
+  return cause.kind === 'missing-reply' ? cause.call.client : undefined;
+}
+
 /** `, while n1 and n2 were away`; empty without such nodes. */
 export function describeAway(away: readonly string[]): string {
   return away.length === 0

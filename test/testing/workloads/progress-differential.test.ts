@@ -9,7 +9,7 @@ import { type Expected, Reference } from './progress/reference.ts';
 /** The gate has a few small services of each verdict. */
 const SEEDS = SOAK
   ? Array.from({ length: 500 }, (_, index) => index + 1)
-  : [6, 24, 27, 28, 32, 199, 283, 291];
+  : [6, 24, 27, 28, 30, 32, 199, 283, 291];
 /** These hang only from rare states, which the sample of `check` omits. Its verdict must admit that it has sampled. */
 const MISSED_BY_SAMPLE = [90];
 const MAX_STATES = 4000;

@@ -77,6 +77,7 @@ export function createCalmRun(run: FaultFreeRun, options: CalmRunOptions): CalmR
       run
         .listOpen()
         .filter((one) => protocol.client !== null || names.includes(one.client) || options.isOfWorkload(one)),
+    listAwaited: (client) => run.listAwaited(client),
     giveUp: () => run.giveUp(),
     history: () => options.toEvents(run.history.calls),
     hasLateReply: (client) => run.hasLateReply(client),

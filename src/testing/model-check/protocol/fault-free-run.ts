@@ -102,6 +102,8 @@ export class FaultFreeRun {
   readonly #calls = new Map<string, DefaultCall>();
   /** The default clients that have got a reply after they had given up. */
   readonly #late = new Set<string>();
+  /** For the process of each client chart, the nodes that its latest operation has asked since a message last arrived. */
+  readonly #awaited = new Map<number, readonly string[]>();
   #addedClients = 0;
   /** The number of steps after which the goal was first false; null if it never was. */
   firstUnmet: number | null = null;
@@ -207,6 +209,10 @@ export class FaultFreeRun {
     return this.#late.has(client);
   }
 
+  listAwaited(client: string): readonly string[] {
+    return this.#awaited.get(this.#model.indexOf(client)) ?? [];
+  }
+
   /** The operations that have not ended. */
   listOpen(): OpenCall[] {
     const { cluster } = this.#model.reactions;
@@ -231,6 +237,14 @@ export class FaultFreeRun {
     if (call === undefined) return;
     if (call.reply === undefined && call.id === body.in_reply_to) call.reply = withoutIds(body);
     else this.#late.add(dest);
+  }
+
+  #noteAwaited(process: number, input: Input, { after, sent }: Reaction): void {
+    if (input.type === 'message' || input.type === 'operation') this.#awaited.delete(process);
+    if (!after.session?.open) return;
+    const { nodes } = this.#model.reactions.cluster;
+    const asked = sent.map(({ dest }) => dest).filter((dest) => nodes.includes(dest));
+    this.#awaited.set(process, [...new Set([...(this.#awaited.get(process) ?? []), ...asked])]);
   }
 
   /** Runs for this time, or until `isDone` says so. */
@@ -354,6 +368,7 @@ export class FaultFreeRun {
     this.#model.reactions.coverage.addSimulated(reaction);
     this.#steps.push(reaction);
     this.#states[process] = reaction.after;
+    if (reaction.after.session) this.#noteAwaited(process, input, reaction);
     const { history } = this;
     if (this.#keepsHistory)
       this.history = this.#model.histories.record(history, listCalls(this.#model.reactions, reaction));

@@ -6,6 +6,7 @@ import { CalmLoad } from '../../workloads/calm-load.ts';
 import {
   describeAway,
   describeStall,
+  findWaitingClient,
   findWaiver,
   type ProgressRule,
   RECOVERY_RULE,
@@ -210,11 +211,10 @@ export class ProgressChecker {
         if (repeated?.firstUnmet)
           return { property: invariant.name, miss: repeated.summarize(repeated.firstUnmet) };
       }
-      const waitingClient = result.cause.kind === 'missing-reply' ? result.cause.call.client : undefined;
       return {
         property: this.rule,
         explanation: `${describeStall(result)}.`,
-        miss: { ...run.summarize(), waitingClient },
+        miss: { ...run.summarize(), waitingClient: findWaitingClient(result) },
       };
     }
     const [judgement = null, ...waivers] = result;
@@ -234,10 +234,11 @@ export class ProgressChecker {
   /** Whether a fault may lie on the way to a state. */
   #hadFaults(locals: readonly Local[], { crashesLeft, lossesLeft }: Shared): boolean {
     const { reactions, isLossy, limits } = this.#model;
-    const { network } = reactions.cluster.protocol;
+    const { network, client } = reactions.cluster.protocol;
     if (this.#mayBeLate() || crashesLeft < limits.crashes || lossesLeft < (limits.losses ?? 0)) return true;
     // On these networks, a state does not show which messages have arrived.
-    if (network.duplicating || network.ordered) return isLossy && this.#ofNodes.hasPeerMessages;
+    if (network.duplicating || network.ordered)
+      return isLossy && (this.#ofNodes.hasPeerMessages || client !== null);
     return locals.some((local) => this.#losesMessage(local));
   }
 

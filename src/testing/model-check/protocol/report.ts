@@ -101,7 +101,9 @@ function judge(check: ProtocolCheck, conclusion: CheckConclusion): Judgement[] {
     case 'holds':
       return judgeSearch(check);
     case 'counterexample': {
-      const { property } = conclusion.counterexample;
+      const { property, miss } = conclusion.counterexample;
+      if (property === RECOVERY_RULE && miss?.waitingClient !== undefined)
+        return [violated(property, `a request of ${miss.waitingClient} gets no reply`)];
       const kind = findKind(check, property);
       return [violated(property, `${kind ? HEADLINES[kind] : 'a node fails'}: ${property}`)];
     }

@@ -130,8 +130,10 @@ function describeMiss(
   const arrival = miss.steps.findLastIndex(
     ({ input }) => input.type === 'message' && input.src === miss.waitingClient,
   );
-  // A client chart repeats its request, so its first steps show enough.
-  if (arrival >= faultFree.length && model.reactions.cluster.protocol.client === null) {
+  // A client chart that has not given up repeats its request, so its first steps show enough.
+  const client = miss.waitingClient === undefined ? -1 : model.indexOf(miss.waitingClient);
+  const isRepeated = miss.steps.findLast(({ after }) => after.process === client)?.after.session?.open;
+  if (arrival >= faultFree.length && !isRepeated) {
     const first = Math.max(faultFree.length, arrival - AROUND_LOST_REQUEST);
     if (first > faultFree.length) remark(`${counted(first - faultFree.length, 'step')} later:`);
     add(miss.steps.slice(first, arrival + AROUND_LOST_REQUEST).map(toFaultFreeStep));

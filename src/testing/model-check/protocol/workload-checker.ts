@@ -7,6 +7,7 @@ import { CalmLoad } from '../../workloads/calm-load.ts';
 import {
   describeAway,
   describeStall,
+  findWaitingClient,
   findWaiver,
   RECOVERY_MS,
   RECOVERY_RULE,
@@ -122,9 +123,9 @@ export class WorkloadChecker {
     const stall = calm.execute(new CalmLoad(calm).prepare());
     if (run.hasLeft) return null;
     if (run.error !== null) return { property: run.error, miss: run.summarize() };
-    return (
-      stall && { property: RECOVERY_RULE, explanation: `${describeStall(stall)}.`, miss: run.summarize() }
-    );
+    if (stall === null) return null;
+    const miss = { ...run.summarize(), waitingClient: findWaitingClient(stall) };
+    return { property: RECOVERY_RULE, explanation: `${describeStall(stall)}.`, miss };
   }
 
   /** @throws UsageError if the checker cannot judge the protocol's requests */

@@ -156,7 +156,7 @@ describe('a client chart', () => {
   it('must retry if the network loses messages', () => {
     const client = createClient({ after: {} });
     const text = report(store({ client }), ONE_NODE);
-    expect(text).toContain(`may never happen: ${RECOVERY_RULE}`);
+    expect(text).toContain('a request of c1 gets no reply');
     expect(text).toContain('n1  never gets write from c1');
     expect(text).toContain('set network: { lossy: false }');
     expect(text).toContain('c1 did not complete its "write" within 30 s');
@@ -170,7 +170,7 @@ describe('a client chart', () => {
     expect(check(store({ client }), ONE_NODE).verdict).toBe('holds');
     const search = new ProtocolCheck(store({ client, node: machine({}) }), ONE_NODE);
     const conclusion = search.run();
-    expect(formatResult(search, conclusion, 0)).toContain('n1 served no "write"');
+    expect(formatResult(search, conclusion, 0)).toContain('n1 never replied to the "write" of c2');
     if (conclusion.type !== 'counterexample') return expect.unreachable();
     const notes: string[] = [];
     recordTrace(search.model, conclusion.counterexample, '', (record) => {

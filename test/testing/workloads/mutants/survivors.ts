@@ -42,19 +42,13 @@ export const SURVIVORS: Record<string, Record<string, readonly string[]>> = {
   'version-vectors': { 'the workload has no such request': lacking('(root) set_mode') },
   'read-your-writes': {
     'no token is ahead of a durable log': lacking('(root) ryw_read #1 [isAheadOfLeader]'),
-    'the client chart gives up on a follower that is behind, and its error is a reply': [
-      ...lacking('(root) ryw_read #3'),
-      ...lacking('leader redirect'),
-    ],
     'the leader serves the reads in place of the followers': [
       '(root) ryw_read #2: removed',
-      'starting (always) #2: removed',
       ...lacking('leader fetch'),
       ...lacking('follower entries'),
       'follower after 200 ms: removed',
       'follower entry: without action 1',
     ],
-    'a follower may ignore clients': lacking('follower write'),
   },
   raft: {
     'the guard is false only for a planted bug': [

@@ -8,6 +8,7 @@ import { type Process, replay, type Sent } from './stock-process.ts';
  */
 
 const LIMIT_TICKS = 30;
+const NEVER_BLOCKING = ['release', 'set', 'get'];
 
 type Member = {
   readonly process: Process;
@@ -322,6 +323,7 @@ export class Reference {
     const { types, allows } = this.#service.specification;
     const order = isReversed ? types.toReversed() : types;
     const served = new Set<string>();
+    const hadFaults = this.#service.options.network.lossy || hasCrashed(calm);
     let state = this.#awaitOperations(calm);
     let client: string | null = null;
     // The second pass repeats a type that had to wait for the other one.
@@ -333,10 +335,13 @@ export class Reference {
           client = `c${Object.keys(state.members).length - this.#service.nodes.length + 1}`;
           state = this.#start(state, client);
         }
-        state = this.#awaitOperations(this.#begin(state, client!, type));
+        const begun = this.#begin(state, client!, type);
+        state = this.#awaitOperations(begun);
         const call = state?.calls.findLast((one) => one.client === client);
         if (call === undefined || call.reply === null) break;
         if (hasResult(call)) served.add(type);
+        // After a fault, a miss must happen again, but a lock that has missed its release gets no second one.
+        else if (type === 'release' && hasAskedRunningNode(begun) && !hadFaults) return false;
         else if (this.#mustWait(state!, [call])) break;
         else if (attempts === LIMIT_TICKS / 3) return false;
       }
@@ -344,23 +349,38 @@ export class Reference {
     return state !== null && this.#survivesBursts(state, order);
   }
 
-  /** Whether the operations complete if new clients all begin one at the same moment, and then another. */
+  /** Whether the operations complete if new clients all begin one at the same moment, and then another. A timeout is no reply. */
   #survivesBursts(from: State, order: readonly string[]): boolean {
     const { specification, nodes } = this.#service;
     const first = Object.keys(from.members).length - nodes.length + 1;
     const clients = [0, 1, 2].map((index) => `c${first + index}`);
     let state: State | null = clients.reduce((next, client) => this.#start(next, client), from);
     for (let burst = 0; burst < 2 && state !== null; burst += 1) {
+      const owed: number[] = [];
       for (const [index, client] of clients.entries()) {
         const last = state.calls.findLast((call) => call.client === client)?.reply;
         if (last === null) continue;
         const allowed = order.filter((type) => specification.allows(last).includes(type));
-        state = this.#begin(state, client, allowed[(burst + index) % allowed.length]!);
+        const type = allowed[(burst + index) % allowed.length]!;
+        state = this.#begin(state, client, type);
+        if (hasAskedRunningNode(state) && NEVER_BLOCKING.includes(type)) owed.push(state.calls.length - 1);
       }
       state = this.#awaitOperations(state);
+      // No reply of these services is so late that it follows the client's timeout.
+      if (owed.some((index) => state?.calls[index]?.reply?.type === 'error')) return false;
     }
     return state !== null;
   }
+}
+
+function hasAskedRunningNode({ members, messages }: State): boolean {
+  return !members[messages.at(-1)!.dest]!.isDown;
+}
+
+function hasCrashed({ members }: State): boolean {
+  return Object.values(members).some(
+    ({ isDown, process }) => isDown || process.snapshot.context.hasRestarted,
+  );
 }
 
 function update(state: State, name: string, fields: Partial<Member>): State {
