@@ -70,16 +70,18 @@ describe.each(COMMANDS)('%s', (command) => {
 
   it('lets a request wait behind one that blocks', async () => {
     expect(await judge(command, 'fairSemaphore()')).toMatchObject({ status: 0 });
-    expect(await judge(command, "fairSemaphore('no wakeup')")).toMatchObject(
-      failing('did not complete its "acquire"'),
-    );
+    expect(
+      await judge(command, "fairSemaphore('no wakeup')", 'n1', command === 'test' ? '--concurrency 4' : ''),
+    ).toMatchObject(failing('did not complete its "acquire"'));
   });
 
   it('reports a violation of safety that the load after the faults meets', async () => {
     expect(await judge(command, "fairSemaphore('no limit')")).toMatchObject(
-      failing(/^FAILED.*linearizable/im),
+      failing(/^(FAILED.*|NOT )linearizable/im),
     );
-    expect(await judge(command, 'overflow()')).toMatchObject(failing(/^FAILED.*the count is low/m));
+    expect(await judge(command, 'overflow()')).toMatchObject(
+      failing(/^(FAILED|NOT VALID).*the count is low/m),
+    );
   });
 
   it('takes no error but 10 for a kind that is left out', async () => {
