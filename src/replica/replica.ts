@@ -66,7 +66,7 @@ export type ReplicaOptions = {
   readonly heapBytes?: number | undefined;
   /** Returns the disk space that the log may use for lagging followers. Default: unlimited. */
   readonly measureFreeBytes?: () => number;
-  /** Returns the same as of the latest measurement, at no cost. It bounds the changes between two checkpoints. */
+  /** Returns the space that this node and a majority have left, at no cost. It bounds the changes between checkpoints. */
   readonly getHeadroomBytes?: () => number;
   /**
    * The amount of work on the replicated state that one turn may do, in the units of `Sliced`. Tests choose small

@@ -517,6 +517,32 @@ it.for(['overwritten', ...soakOnly('deleted')])(
   },
 );
 
+it('a member with a large disk shortens its log when the majority has little space', async ({ skip }) => {
+  const cluster = await EmbeddedCluster.plan(['n1', 'n2']);
+  const root = mountSmallDisk(cluster, 'n2', 96) ?? skip('this user may not mount a file system');
+  cluster.settings = { checkpointBytes: 100_000 };
+  await Promise.all(['n1', 'n2'].map((id) => cluster.run(id, '--election-timeout-ms', '1500')));
+  const succeed = (method: string, path: string, body: unknown) =>
+    expect.poll(() => cluster.ask('n1', method, path, body), PATIENCE).toMatchObject({ status: 200 });
+  const write = async (count: number) => {
+    for (let key = 0; key < count; key += 1) await succeed('PUT', `/kv/${key}`, 'x'.repeat(500_000));
+  };
+  const readSnapshots = () => cluster.node('n1').replica.raft.snapshot.context.snapshots;
+  await write(30);
+  await succeed('POST', '/compact', {});
+  const { checkpoint, stateBytes } = readSnapshots();
+  // By the size of the state alone, the log could grow to 3 MB.
+  expect(stateBytes).toBeGreaterThan(15_000_000);
+
+  writeFileSync(join(root, 'other'), Buffer.alloc(availableBytes(root) - 24 * MIB));
+  const readHeadroom = async () =>
+    JSON.parse((await ask(cluster.url('n1'), 'GET', '/status')).text).members[1].disk?.roomBytes;
+  await expect.poll(readHeadroom, PATIENCE).toBeLessThan(24 * MIB);
+  await write(5);
+  // Until that checkpoint, the changes count against the space of n2, and would make requests wait for each other.
+  await expect.poll(() => readSnapshots().checkpoint?.index, PATIENCE).toBeGreaterThan(checkpoint!.index);
+});
+
 describe('a member that has no disk space for a snapshot beside its old state', () => {
   const counter = setup({}).createMachine({
     id: 'counter',

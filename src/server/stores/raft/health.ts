@@ -250,6 +250,11 @@ export class HealthMonitor {
     return this.#limitingDisk.result;
   }
 
+  /** The space left on this node's disk, or on the limiting disk if that has less. */
+  get lowestHeadroomBytes(): number {
+    return Math.min(this.ownDisk?.headroomBytes ?? 0, this.findLimitingDisk()?.disk.headroomBytes ?? 0);
+  }
+
   #chooseLimitingDisk(own: DiskUse | undefined): MemberDisk | null {
     const id = this.#findQuorumLimit(own?.headroomBytes, (report) => report.disk?.roomBytes)?.id;
     if (id === undefined) return null;

@@ -159,7 +159,7 @@ export class NetworkNode extends ClusterNode implements ServedNode {
         ...(space && {
           measureFreeBytes: () => this.#health.measureDisk()?.headroomBytes ?? 0,
           isDiskFull: () => this.#health.measureDisk()?.isFull === true,
-          getHeadroomBytes: () => this.#health.ownDisk?.headroomBytes ?? 0,
+          getHeadroomBytes: () => this.#health.lowestHeadroomBytes,
         }),
         findDeletionLimit: () => this.#health.findDeletionLimit(),
         settings,
