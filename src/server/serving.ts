@@ -113,7 +113,7 @@ async function serveRaft(options: ServeOptions, code: UserCode, log: Logger): Pr
     );
   }
   const disk = await open(storage, id, voters, log);
-  if (disk === null) return null;
+  if (disk === null || !(await freeDiscardedState(storage, disk, log))) return null;
   const remembered = joinUrl === null ? null : readSavedInvitation(options.dataDir);
   const clusterName = invitation?.cluster ?? remembered?.cluster ?? options.clusterName;
 
@@ -160,9 +160,7 @@ async function serveRaft(options: ServeOptions, code: UserCode, log: Logger): Pr
     await running.close();
     await transport.close();
     await awaitSavedInvitation(options.dataDir);
-    const failure = running.replica.hasDiscardedState ? await storage.space?.dropGarbage() : null;
     await storage.close();
-    if (failure) throw new Error(failure.text);
   };
   const others = Object.keys(members).filter((name) => name !== id);
   // The other nodes would bootstrap a cluster of their own, and both clusters would acknowledge writes.
@@ -203,6 +201,24 @@ async function serveRaft(options: ServeOptions, code: UserCode, log: Logger): Pr
       await stop();
     },
   };
+}
+
+/**
+ * Removes the records of a state that was discarded for a snapshot, before more of that snapshot arrives.
+ * @returns false if the disk has failed. The reason is logged, and the storage is closed
+ */
+async function freeDiscardedState(
+  storage: NodeStorage,
+  { restored: { raft } }: OpenedDisk,
+  log: Logger,
+): Promise<boolean> {
+  if (raft?.incoming == null || raft.checkpoint !== null) return true;
+  log.info('freeing disk space for the rest of a snapshot');
+  const failure = await storage.space?.dropGarbage();
+  if (failure == null) return true;
+  log.error(failure.text);
+  await storage.close();
+  return false;
 }
 
 function logEvents(node: NetworkNode, log: Logger): void {

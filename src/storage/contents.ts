@@ -243,12 +243,10 @@ export class DiskContents<V> {
   }
 
   #discardState(draft: Draft<V>): void {
-    const { identity, incoming, state } = this.#superblock;
+    const { identity, incoming } = this.#superblock;
     invariant(incoming !== null, 'a node discards its state only for a snapshot');
     draft.dropLog();
-    draft.garbage.push({ range: kindRange('L'), beforeBatch: draft.batch });
-    const generation = this.#checkpointJob?.generation ?? state.generation;
-    if (generation !== 0) draft.garbage.push(generationAsGarbage(generation));
+    // Reads that have begun may still need the records, so they become garbage only at the next start.
     this.#checkpointJob = null;
     const empty = emptySuperblock(identity);
     this.#superblock = {

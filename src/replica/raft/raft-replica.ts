@@ -243,7 +243,7 @@ export class RaftReplica<Machine extends StateMachine = StateMachine> {
     const text = `${this.#nodeId} has no space for a snapshot beside its old data, so it discards that data and restarts`;
     this.#raftCore.fail({ kind: 'full', text });
     this.#ports.disk.write({ type: 'discard' });
-    // After a failure the disk is unchanged, which is valid, too.
+    // After a failure the disk is unchanged, and the next start reports that or tries again.
     this.#ports.disk.sync(() => {});
   }
 
