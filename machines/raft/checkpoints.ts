@@ -139,7 +139,7 @@ export function persistCompaction({ log, decided }: RaftContext): readonly RaftE
 /**
  * The last entry to truncate when there is a checkpoint at `index`. A tail before it stays, so that a follower that
  * is slightly behind needs no snapshot. A leader also keeps each follower's backlog while it is smaller than the
- * snapshot that would replace it, and the disk has room. That of a follower that responds, or is receiving a
+ * snapshot that would replace it, and both disks have room. That of a follower that responds, or is receiving a
  * snapshot, may reach `retainedBytes` with any state. For a checkpoint at 100 and a follower with 70 entries:
  *
  *     1 … 70       71 … 90            91 … 100    101 …
@@ -147,16 +147,19 @@ export function persistCompaction({ log, decided }: RaftContext): readonly RaftE
  *                  only on disk
  */
 function compactionPoint(
-  { log, settings: { retainedBytes }, progress }: RaftContext,
-  { index, stateBytes = 0, freeBytes = retainedBytes }: EventOf<RaftEvent, 'checkpoint.durable'>,
+  { log, settings: { retainedBytes, backlogShare }, progress }: RaftContext,
+  event: EventOf<RaftEvent, 'checkpoint.durable'>,
   tailStart: number,
 ): number {
+  const { index, stateBytes = 0, freeBytes = retainedBytes, freeBytesByPeer = {} } = event;
   let firstRetained = tailStart;
-  for (const follower of Object.values(progress)) {
+  for (const [peer, follower] of Object.entries(progress)) {
     const firstMissing = findBacklogStart(log, follower);
     if (firstMissing >= firstRetained) continue;
     const isCatchingUp = follower.active || follower.wasActive || follower.snapshot !== null;
-    const maxBytes = Math.min(freeBytes, Math.max(stateBytes, isCatchingUp ? retainedBytes : 0));
+    const peerBytes = Object.hasOwn(freeBytesByPeer, peer) ? freeBytesByPeer[peer]! : freeBytes;
+    const usefulBytes = Math.min(backlogShare * stateBytes, peerBytes);
+    const maxBytes = Math.min(freeBytes, Math.max(usefulBytes, isCatchingUp ? retainedBytes : 0));
     if (firstMissing >= findTailStart(log, index, MAX_RETAINED_ENTRIES, maxBytes))
       firstRetained = firstMissing;
   }

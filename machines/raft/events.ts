@@ -312,13 +312,15 @@ export type RaftEvent =
   /**
    * The checkpoint at `index` is durable. The more `stateBytes` it has, the longer the log may grow until the next one,
    * and the more of it a leader keeps for a follower that is down. With `freeBytes`, the node has a disk with that much
-   * space. The log for followers is then limited to it, and evicted from memory.
+   * space. The log for followers is then limited to it, and evicted from memory. `freeBytesByPeer` has the space
+   * that other nodes have last reported.
    */
   | {
       readonly type: 'checkpoint.durable';
       readonly index: number;
       readonly stateBytes?: number;
       readonly freeBytes?: number;
+      readonly freeBytesByPeer?: { readonly [node: string]: number };
     }
   /** The checkpoint at `index` was not written, because the disk has no space for it. */
   | { readonly type: 'checkpoint.skipped'; readonly index: number }

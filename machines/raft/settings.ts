@@ -35,6 +35,8 @@ export type RaftSettings = {
    * state is smaller. A node without a disk never retains more.
    */
   readonly retainedBytes: number;
+  /** The size of the backlog that a leader retains for a follower that is down, as a share of the state's size. */
+  readonly backlogShare: number;
   /**
    * How many consecutive quorum checks a follower may miss while catching up, before the leader abandons its
    * snapshot.
@@ -58,6 +60,7 @@ export const DEFAULT_LIMITS = {
   checkpointBytes: 16 * 1024 * 1024,
   trailingEntries: 1000,
   retainedBytes: 256 * 1024 * 1024,
+  backlogShare: 1,
   graceChecks: 25,
 } as const;
 

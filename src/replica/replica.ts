@@ -1,4 +1,5 @@
 import { type Observable, Subject } from 'rxjs';
+import type { EventOf } from '../../machines/chart.ts';
 import type { Mode } from '../../machines/conflict-store/operations.ts';
 import type {
   ClientRequest,
@@ -8,7 +9,7 @@ import type {
   RawReply,
 } from '../../machines/maelstrom/events.ts';
 import type { RaftInput } from '../../machines/raft/context.ts';
-import type { Entry } from '../../machines/raft/events.ts';
+import type { Entry, RaftEvent } from '../../machines/raft/events.ts';
 import type { Workload } from '../../machines/workloads.ts';
 import type { ActorStep } from '../runtime/chart-actor.ts';
 import type { Disk, DiskFailure, Ports, Restored } from '../runtime/ports.ts';
@@ -64,8 +65,11 @@ export type ReplicaOptions = {
   readonly isDiskFull?: () => boolean;
   /** The limit of the heap, which bounds the changes between two checkpoints. Default: none. */
   readonly heapBytes?: number | undefined;
-  /** Returns the disk space that the log may use for lagging followers. Default: unlimited. */
-  readonly measureFreeBytes?: () => number;
+  /** Returns the disk space that the log for lagging followers may use, here and on theirs. Default: unlimited. */
+  readonly measureFreeSpace?: () => Pick<
+    EventOf<RaftEvent, 'checkpoint.durable'>,
+    'freeBytes' | 'freeBytesByPeer'
+  >;
   /** Returns the space that this node and a majority have left, at no cost. It bounds the changes between checkpoints. */
   readonly getHeadroomBytes?: () => number;
   /**

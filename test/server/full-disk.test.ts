@@ -201,7 +201,7 @@ it('a slow backup ends with its reason before it costs the node its writes', asy
 it('a stalled snapshot gives way to a deletion, but not to each one', async ({ skip }) => {
   const cluster = await EmbeddedCluster.plan(['n1', 'n2', 'n3']);
   const root = mountSmallDisk(cluster, 'n1', 48) ?? skip('this user may not mount a file system');
-  cluster.settings = { trailingEntries: 50, retainedBytes: 0 };
+  cluster.settings = { trailingEntries: 50, retainedBytes: 0, backlogShare: 0 };
   const start = (id: string) => cluster.run(id, '--election-timeout-ms', '2500');
   const succeed = (method: string, path: string, body?: string) =>
     expect.poll(() => ask(cluster.url('n1'), method, path, body), PATIENCE).toMatchObject({ status: 200 });
@@ -251,7 +251,7 @@ it('a stalled snapshot gives way to a deletion, but not to each one', async ({ s
 it('a backup goes on when its node receives a snapshot, and has space for both states', async () => {
   const ids = ['n1', 'n2', 'n3'];
   const cluster = await EmbeddedCluster.plan(ids);
-  cluster.settings = { trailingEntries: 0, retainedBytes: 0 };
+  cluster.settings = { trailingEntries: 0, retainedBytes: 0, backlogShare: 0 };
   await Promise.all(ids.map((id) => cluster.run(id)));
   const writeAndCompact = async (compacted: readonly string[]) => {
     const succeed = (id: string, method: string, path: string) =>
@@ -550,26 +550,32 @@ describe('a member that has no disk space for a snapshot beside its old state', 
     on: { ADD: { actions: assign(({ context }) => ({ count: context.count + 1 })) } },
   });
 
-  /** n3 is down, and has missed entries that the others have dropped. The data take more than half of its disk. */
+  /** n3 is down, and has missed entries that the leader has dropped. The data take more than half of its disk. */
   async function fallBehind(skip: (reason: string) => never) {
     const ids = ['n1', 'n2', 'n3'];
     const cluster = await EmbeddedCluster.plan(ids, [counter]);
     const root = mountSmallDisk(cluster, 'n3', 48) ?? skip('this user may not mount a file system');
-    cluster.settings = { trailingEntries: 0, retainedBytes: 0 };
     const start = (id: string) => cluster.run(id, '--election-timeout-ms', '1500');
     const succeed = (id: string, method: string, path: string, body?: unknown) =>
       expect.poll(() => cluster.ask(id, method, path, body), PATIENCE).toMatchObject({ status: 200 });
-    const writeAll = async (letter: string, compacted: readonly string[]) => {
-      for (let key = 0; key < 50; key += 1) await succeed('n1', 'PUT', `/kv/${key}`, letter.repeat(500_000));
-      for (const id of compacted) await succeed(id, 'POST', '/compact', {});
+    const writeAll = async (letter: string, count: number) => {
+      for (let key = 0; key < count; key += 1)
+        await succeed('n1', 'PUT', `/kv/${key}`, letter.repeat(500_000));
     };
     await Promise.all(ids.map(start));
+    await succeed('n1', 'POST', '/leader', { to: 'n1' });
     await succeed('n1', 'POST', '/actors/counter/a', { type: 'ADD' });
-    await writeAll('a', []);
+    await writeAll('a', 50);
     await succeed('n3', 'GET', '/kv/49');
+    // The others must know how little space n3 has left.
+    const readHeadroom = () => cluster.node('n1').health().members[2]?.disk?.roomBytes;
+    await expect.poll(readHeadroom, PATIENCE).toBeLessThan(15 * MIB);
     await cluster.stop('n3');
-    await succeed('n1', 'PUT', '/kv/0', 'x'.repeat(500_000));
-    await writeAll('b', ['n1', 'n2']);
+    const readProgress = () => cluster.node('n1').replica.raft.snapshot.context.progress.n3;
+    await expect.poll(readProgress, PATIENCE).toMatchObject({ active: false, wasActive: false });
+    // This backlog is smaller than the state, but its history would not fit on the small disk.
+    await writeAll('b', 45);
+    await succeed('n1', 'POST', '/compact', {});
     return { cluster, root, start, succeed };
   }
 
@@ -583,7 +589,9 @@ describe('a member that has no disk space for a snapshot beside its old state', 
     await succeed('n3', 'POST', '/leader', { to: 'n3' });
     await cluster.stop('n1');
     const values = Array.from(cluster.node('n3').keys.scan({ from: '', to: null }), ({ value }) => value);
-    expect(values).toEqual(Array(50).fill('b'.repeat(500_000)));
+    expect(values.toSorted()).toEqual(
+      [...'aaaaa', ...'b'.repeat(45)].map((letter) => letter.repeat(500_000)),
+    );
     await succeed('n3', 'POST', '/actors/counter/a', { type: 'ADD' });
     expect(JSON.stringify(await cluster.ask('n3', 'GET', '/actors/counter/a'))).toMatch(/count\W+2/);
     expect(cluster.node('n3').executor.isDraining).toBe(false);

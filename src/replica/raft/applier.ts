@@ -56,7 +56,7 @@ export class Applier {
   readonly queue: ApplyQueue;
   readonly #deps: ApplierDependencies;
   readonly #hasSpaceForCheckpoint: () => boolean;
-  readonly #measureFreeBytes: () => number;
+  readonly #measureFreeSpace: NonNullable<ReplicaOptions['measureFreeSpace']>;
   readonly #getHeadroomBytes: () => number;
   readonly #heapBytes: number;
   /** The cost of the entries since the latest checkpoint, beyond the one unit per entry that Raft counts. */
@@ -69,7 +69,7 @@ export class Applier {
     this.#deps = deps;
     this.#heapBytes = options.heapBytes ?? Number.POSITIVE_INFINITY;
     this.#hasSpaceForCheckpoint = options.hasSpaceForCheckpoint ?? (() => true);
-    this.#measureFreeBytes = options.measureFreeBytes ?? (() => Number.MAX_SAFE_INTEGER);
+    this.#measureFreeSpace = options.measureFreeSpace ?? (() => ({ freeBytes: Number.MAX_SAFE_INTEGER }));
     this.#getHeadroomBytes = options.getHeadroomBytes ?? (() => Number.POSITIVE_INFINITY);
     this.appliedState = new AppliedState(state, ports.disk, {
       maxPinnedBytes: MAX_PINNED_HEAP_SHARE * this.#heapBytes,
@@ -225,7 +225,7 @@ export class Applier {
       type: 'checkpoint.durable',
       index,
       stateBytes,
-      ...(this.#deps.ports.disk.readEntry && { freeBytes: this.#measureFreeBytes() }),
+      ...(this.#deps.ports.disk.readEntry && this.#measureFreeSpace()),
     });
   }
 }

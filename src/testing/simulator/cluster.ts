@@ -159,6 +159,8 @@ export class SimulatedCluster {
   #create(name: string, cluster: readonly string[], joins: boolean): SimulatedHost {
     const { schedule, prng, network, options, store, watcher } = this.#options;
     const { workload, rywWaitMs, checkpointEntries, trailingEntries } = options;
+    // The state of a short run grows as fast as its log. With every backlog retained, no run would test a snapshot.
+    const backlogShare = trailingEntries === 0 ? 0 : 1;
     const isChecked = someFault(options.nemesis, (fault, parameter) => fault.corruptsRecords?.(parameter));
     const isSmall = someFault(options.nemesis, ({ needsSmallMessages }) => needsSmallMessages);
     const host: SimulatedHost = new SimulatedHost(name, cluster, {
@@ -168,7 +170,7 @@ export class SimulatedCluster {
       raftStepper: options.bug === undefined ? undefined : BUGS[options.bug].stepper,
       workload,
       rywWaitMs,
-      settings: { checkpointEntries, trailingEntries, ...(isSmall && SMALL_MESSAGES) },
+      settings: { checkpointEntries, trailingEntries, backlogShare, ...(isSmall && SMALL_MESSAGES) },
       joins,
       wireProtocol: this.#options.wireProtocol,
       isUserProtocol: options.protocol !== undefined,

@@ -38,7 +38,7 @@ describe('the newest format has not changed', () => {
 });
 
 it('the previous format is still supported', () => {
-  const firstReleased = 22;
+  const firstReleased = 23;
   expect(OLDEST_FORMAT).toBeLessThanOrEqual(Math.max(firstReleased, FORMAT - 1));
 });
 

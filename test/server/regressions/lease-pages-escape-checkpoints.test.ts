@@ -14,8 +14,8 @@ import { servedStateOf } from '../support/served-state.ts';
 const LEASE_COUNT = 1500;
 
 /** Starts a cluster whose nodes have a checkpoint with the leases from 1 to `LEASE_COUNT`. */
-async function startWithLeases(settings: Partial<RaftSettings>): Promise<RaftCluster> {
-  const cluster = new RaftCluster(() => createMachine({}), settings);
+async function startWithLeases(settings: Partial<RaftSettings>, heapBytes?: number): Promise<RaftCluster> {
+  const cluster = new RaftCluster(() => createMachine({}), settings, { heapBytes });
   await cluster.run();
   for (let id = 1; id <= LEASE_COUNT; id += 1)
     cluster.begin({ type: 'lease', action: 'grant', id: String(id), ttlMs: 600_000 });
@@ -29,20 +29,21 @@ async function startWithLeases(settings: Partial<RaftSettings>): Promise<RaftClu
 }
 
 it('short entries that change many pages of leases cause a checkpoint', async () => {
-  const checkpointBytes = 20_000;
-  const cluster = await startWithLeases({ checkpointBytes });
+  const maxChangedBytes = 20_000;
+  // Changed pages may take a 32nd of the heap.
+  const cluster = await startWithLeases({}, 32 * maxChangedBytes);
   for (let id = 1; id <= LEASE_COUNT; id += 100)
     cluster.begin({ type: 'lease', action: 'revoke', id: String(id) });
   await cluster.run(500);
   for (const host of cluster.hosts) {
     const { leases, changedBytes } = servedStateOf(host).keys;
     expect(leases.count).toBe(LEASE_COUNT - 15);
-    expect(changedBytes).toBeLessThan(checkpointBytes);
+    expect(changedBytes).toBeLessThan(maxChangedBytes);
   }
 });
 
 it('a leader with many leases keeps the log for a follower that is down', async () => {
-  const cluster = await startWithLeases({ checkpointEntries: 10, trailingEntries: 1, graceChecks: 0 });
+  const cluster = await startWithLeases({ checkpointEntries: 10, trailingEntries: 1, backlogShare: 1 });
   const follower = cluster.hosts.find((host) => host !== cluster.leader)!;
   follower.crash();
   await cluster.run();

@@ -128,7 +128,7 @@ export type HealthDependencies = {
 
 /**
  * Collects the health of all members. Each member sends a report to the others once a second, over the same connections
- * as Raft. Raft itself does not use the reports. The limits in them count by majority, like votes.
+ * as Raft. Raft's decisions do not depend on the reports. The limits in them count by majority, like votes.
  */
 export class HealthMonitor {
   readonly #deps: HealthDependencies;
@@ -253,6 +253,14 @@ export class HealthMonitor {
   /** The space left on this node's disk, or on the limiting disk if that has less. */
   get lowestHeadroomBytes(): number {
     return Math.min(this.ownDisk?.headroomBytes ?? 0, this.findLimitingDisk()?.disk.headroomBytes ?? 0);
+  }
+
+  /** The space that each other member had left at its latest report, however old that is. */
+  listPeerHeadroom(): { readonly [node: string]: number } {
+    const pairs = [...this.#reports].flatMap(([id, { report }]) =>
+      report.disk === null ? [] : [[id, report.disk.roomBytes]],
+    );
+    return Object.fromEntries(pairs);
   }
 
   #chooseLimitingDisk(own: DiskUse | undefined): MemberDisk | null {

@@ -157,7 +157,10 @@ export class NetworkNode extends ClusterNode implements ServedNode {
         hasSpaceForCheckpoint: () => this.#hasSpaceForCheckpoint(),
         heapBytes,
         ...(space && {
-          measureFreeBytes: () => this.#health.measureDisk()?.headroomBytes ?? 0,
+          measureFreeSpace: () => ({
+            freeBytes: this.#health.measureDisk()?.headroomBytes ?? 0,
+            freeBytesByPeer: this.#health.listPeerHeadroom(),
+          }),
           isDiskFull: () => this.#health.measureDisk()?.isFull === true,
           getHeadroomBytes: () => this.#health.lowestHeadroomBytes,
         }),

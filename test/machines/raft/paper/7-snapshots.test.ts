@@ -195,6 +195,8 @@ describe('Paper section 7: log truncation after a snapshot', () => {
     { stateBytes: 10_000, retainedBytes: 10_000, freeBytes: 127, base: 2 },
     { stateBytes: 10_000, retainedBytes: 127, freeBytes: 128, base: 1 },
     { stateBytes: 10_000, retainedBytes: 127, base: 2 },
+    { stateBytes: 10_000, retainedBytes: 10_000, freeBytesByPeer: { b: 127, c: 128 }, base: 2 },
+    { stateBytes: 10_000, retainedBytes: 10_000, freeBytesByPeer: { b: 128, c: 127 }, base: 1 },
   ])(
     'a leader keeps the backlog of a follower that is down while it is smaller than the state, and fits: %o',
     ({ retainedBytes, base, ...sizes }) => {

@@ -40,7 +40,8 @@ export class RaftCluster {
           schedule: this.#schedule,
           prng: new Prng(seed),
           workload: 'ryw-kv',
-          settings,
+          // A follower that was down needs a snapshot, unless a test asks otherwise.
+          settings: { backlogShare: 0, ...settings },
           rywWaitMs: 100,
           syncMs: () => 2,
           wireProtocol: actorProtocol(),

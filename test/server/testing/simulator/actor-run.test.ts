@@ -133,7 +133,7 @@ it('promises that wait, time out and are retried all end, through kills and depl
     'max-delay-ms': '10',
     nemesis: 'kill:leader@0.2,deploy@0.2',
   };
-  const runs = (SOAK ? seeds(2) : [2]).map((seed) => simulateActors(scenario, seed, options));
+  const runs = (SOAK ? seeds(2) : [2, 3]).map((seed) => simulateActors(scenario, seed, options));
   expect(runs.filter(({ failure }) => failure !== null)).toEqual([]);
   // Only a timeout leads to the state "late".
   expect(runs.map(({ verdict }) => verdict.details.unseen)).toContainEqual([]);

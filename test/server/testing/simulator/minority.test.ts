@@ -29,7 +29,7 @@ const order = createMachine({
   states: { open: { after: { 100: 'due' } }, due: {} },
 });
 const TYPES = new ActorTypes([{ name: 'order', machine: order }]);
-const SETTINGS = { checkpointEntries: 10, trailingEntries: 2, maxInflightMessages: 4 };
+const SETTINGS = { checkpointEntries: 10, trailingEntries: 2, backlogShare: 0, maxInflightMessages: 4 };
 /** Some file systems report 8 EiB. The heap allows about three rounds of deletions between two checkpoints. */
 const HEALTHY = { syncMs: 2, linkMs: 2, freeBytes: 2 ** 63, heapBytes: 200_000 };
 const FAULTS = {
