@@ -15,7 +15,7 @@ type ContextPatch = Partial<RaftContext>;
 const NO_EFFECTS: readonly RaftEffect[] = [];
 
 /** The log may grow to this share of the state's size before a checkpoint (thesis section 5.1.2). */
-const LOG_SHARE = 1 / 5;
+const LOG_SHARE = 1 / 4;
 
 /** Limits the number of retained entries, because each one takes a few bytes of memory even after it is evicted. */
 const MAX_RETAINED_ENTRIES = 1_000_000;

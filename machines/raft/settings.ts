@@ -22,7 +22,7 @@ export type RaftSettings = {
    */
   readonly promotionLagEntries: number;
   /**
-   * A checkpoint is due once this many entries have been applied since the last one. A state of more than five times
+   * A checkpoint is due once this many entries have been applied since the last one. A state of more than four times
    * `checkpointBytes` raises both limits in proportion.
    */
   readonly checkpointEntries: number;

@@ -5,7 +5,7 @@ import { DiskSpace } from '../../src/storage/files/disk-space.ts';
 import { EmbeddedCluster } from './embedded-cluster.ts';
 
 const VALUE_BYTES = 20_000;
-/** A fifth of the state is 40 values, and the interval of a small state is 5. */
+/** A quarter of the state is 50 values, and the interval of a small state is 5. */
 const KEY_COUNT = 200;
 
 async function startWithData() {
@@ -31,11 +31,11 @@ async function startWithData() {
   return { cluster, start, write, measureInterval };
 }
 
-it('the log grows to a fifth of the state, also after a restart', async () => {
+it('the log grows to a quarter of the state, also after a restart', async () => {
   const { cluster, start, measureInterval } = await startWithData();
   await cluster.stop('n1');
   await start();
-  expect(await measureInterval()).toBeOneOf([40, 41, 42]);
+  expect(await measureInterval()).toBeOneOf([50, 51, 52]);
 });
 
 it('it takes at most a sixteenth of the space that the disk has left', async () => {

@@ -5,8 +5,11 @@ import type { Notice } from '../../wire/notice.ts';
 
 /** Besides the periodic check, the disk is measured again whenever this many bytes have been written. */
 const MEASURED_BYTES = 256 * 1024;
-/** If `bytes` are free, the ballast file (reserved disk space) is written only after `ticks`, so short runs skip it. */
-const AMPLE = { bytes: 4 * 1024 ** 3, ticks: 30 } as const;
+/**
+ * If `bytes` are free, the ballast file (reserved disk space) is written only after `ticks`, so short runs skip it. From
+ * `fileBytes` on, it grows with the data at once, instead of in one large write later.
+ */
+const AMPLE = { bytes: 4 * 1024 ** 3, ticks: 30, fileBytes: 32 * 1024 ** 2 } as const;
 
 /** Tracks how full a node's disk is, and logs when the disk becomes full or has free space again. */
 export class DiskWatch {
@@ -63,7 +66,9 @@ export class DiskWatch {
   }
 
   #keepBallast(): void {
-    if (this.#diskUse.freeBytes < AMPLE.bytes || this.#ticks >= AMPLE.ticks) this.#space.fillBallast();
+    const { freeBytes, fileBytes } = this.#diskUse;
+    if (freeBytes < AMPLE.bytes || this.#ticks >= AMPLE.ticks || fileBytes >= AMPLE.fileBytes)
+      this.#space.fillBallast();
   }
 }
 

@@ -87,14 +87,14 @@ function isAccepted(context: RaftContext, event: RaftEvent): boolean {
   return event.type === 'append.request' && isMatching(context, event);
 }
 
-/** Both limits grow with a state of more than five times `checkpointBytes`. */
+/** Both limits grow with a state of more than four times `checkpointBytes`. */
 function isWorthIt(
   { settings, commitIndex }: RaftContext,
   { index }: Checkpoint,
   bytes: number,
   stateBytes: number,
 ): boolean {
-  const maxBytes = Math.max(settings.checkpointBytes, stateBytes / 5);
+  const maxBytes = Math.max(settings.checkpointBytes, stateBytes / 4);
   const maxEntries = (settings.checkpointEntries * maxBytes) / settings.checkpointBytes;
   return commitIndex - index >= maxEntries || bytes >= maxBytes;
 }

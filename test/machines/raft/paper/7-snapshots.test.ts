@@ -104,11 +104,11 @@ describe('Paper section 7: when a snapshot is taken', () => {
   });
 
   it.each([
-    { stateBytes: 5000, bytes: 100, entries: 10 },
-    { stateBytes: 15_000, bytes: 100, entries: 30 },
-    { stateBytes: 15_000, bytes: 1, entries: 60 },
+    { stateBytes: 4000, bytes: 100, entries: 10 },
+    { stateBytes: 12_000, bytes: 100, entries: 30 },
+    { stateBytes: 12_000, bytes: 1, entries: 60 },
   ])(
-    'the log may grow to a fifth of the state, also after a restart: %o',
+    'the log may grow to a quarter of the state, also after a restart: %o',
     ({ stateBytes, bytes, entries }) => {
       const settings = { checkpointBytes: 1000, checkpointEntries: 20 };
       const chart = follower('b', { settings, restored: { ...compacted(5, []), stateBytes } });
