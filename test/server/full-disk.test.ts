@@ -828,8 +828,10 @@ it('the ballast grows with the data, up to half of the reserve', async ({ skip }
   const sizes: number[] = [];
   for (const usedMib of [1, 40, 200]) {
     space.measure(usedMib * MIB);
-    space.fillBallast();
-    await space.settle();
+    for (let tick = 0; tick < 5; tick += 1) {
+      space.fillBallast();
+      await space.settle();
+    }
     sizes.push(statSync(join(root, 'ballast')).size / MIB);
   }
   expect(sizes).toEqual([32, 40, 50]);

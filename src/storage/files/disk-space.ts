@@ -32,6 +32,8 @@ const MIN_DELETION_BYTES = MIB / 16;
  * checkpoint, which grows with the data.
  */
 const BASE_BALLAST_BYTES = 32 * MIB;
+/** Beyond that size, the ballast grows in synced steps. The writeback of a large write would delay the journal's syncs. */
+const BALLAST_STEP_BYTES = 4 * MIB;
 const BALLAST_FILE = 'ballast';
 /** The space for the lock and the addresses of a node. */
 export const SMALL_FILES_BYTES = MIB / 4;
@@ -140,10 +142,15 @@ export class DiskSpace {
     this.#requestedBytes = 0;
     try {
       const { totalBytes, availableBytes } = this.#statFileSystem();
-      const missingBytes = ballastBytesOf(totalBytes, this.#usedBytes) - this.#fileSize(BALLAST_FILE);
-      const addedBytes = Math.min(missingBytes, availableBytes - keptFreeBytes);
+      const size = this.#fileSize(BALLAST_FILE);
+      const nextSize = Math.min(
+        ballastBytesOf(totalBytes, this.#usedBytes),
+        Math.max(BASE_BALLAST_BYTES, size + BALLAST_STEP_BYTES),
+      );
+      const addedBytes = Math.min(nextSize - size, availableBytes - keptFreeBytes);
+      const options = { mode: 0o600, flush: nextSize > BASE_BALLAST_BYTES };
       if (addedBytes > 0)
-        await appendFile(join(this.#directory, BALLAST_FILE), Buffer.alloc(addedBytes), { mode: 0o600 });
+        await appendFile(join(this.#directory, BALLAST_FILE), Buffer.alloc(addedBytes), options);
     } catch {
       // A quota, or another program, has left less space than it seemed. The next call tries again.
     }
