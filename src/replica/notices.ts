@@ -13,7 +13,7 @@ export function recoveryNotice(node: string, hasRecovered: boolean, isLossCertai
   if (hasRecovered) return { kind: 'log restored', text: `${node} has recovered its log and is voting` };
   const cause = isLossCertain
     ? 'has lost log entries: its data directory is an old copy'
-    : 'is recovering: it has missed the first election or discarded its data for a snapshot, or its data directory was emptied or replaced';
+    : 'is recovering: it has missed the first election, or has discarded its data for a snapshot, or its data directory was emptied or replaced';
   return {
     kind: 'recovering',
     text:
