@@ -98,6 +98,16 @@ describe('every accelerated chart of the catalogue behaves like XState', () => {
         expect(failure).toBeNull();
       }
     }
+    // A session waits for its token only if its next node is behind.
+    const lagging = {
+      nodes: 3,
+      seconds: 4,
+      opsPerSecond: 300,
+      concurrency: 10,
+      minDelayMs: 100,
+      maxDelayMs: 200,
+    };
+    expect(createRun({ ...drawOptions(2, 'lww-kv'), ...lagging }).run().failure).toBeNull();
     expect(
       simulateActors(order, 1, { nodes: '3', 'time-limit': '4', rate: '100', nemesis: 'kill:leader' })
         .failure,
