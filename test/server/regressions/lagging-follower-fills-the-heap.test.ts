@@ -90,13 +90,11 @@ it.runIf(SOAK)(
         })
         .toMatchObject({ status: 200 });
     await succeed('POST', '/leader', { to: 'n1' });
-    // Only a large state is worth a long log.
-    for (let part = 0; part < 200; part += 1) {
-      const success = Array.from({ length: 100 }, (_, i) => ({ type: 'put', key: `${part}/${i}`, value: 1 }));
-      await succeed('POST', '/txn', { success });
-    }
+    const put = (key: number) => succeed('PUT', `/kv/${key}`, `→${'x'.repeat(200_000)}`);
+    // Each write has a key of its own, so the backlog stays smaller than the state.
+    for (let key = 0; key < 50; key += 1) await put(key);
     await cluster.stop('n3');
-    for (let i = 0; i < 700; i += 1) await succeed('PUT', `/kv/${i % 20}`, `→${'x'.repeat(200_000)}`);
+    for (let key = 50; key < 750; key += 1) await put(key);
     cluster.run('n3', '--election-timeout-ms', '3000');
     await cluster.ready('n3');
     expect(cluster.hasEnded('n1')).toBe(false);
