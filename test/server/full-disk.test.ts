@@ -1,5 +1,5 @@
 import { spawnSync } from 'node:child_process';
-import { mkdirSync, readdirSync, rmSync, statfsSync, statSync, writeFileSync } from 'node:fs';
+import { mkdirSync, readdirSync, rmSync, statfsSync, statSync, truncateSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { finished } from 'node:stream/promises';
 import { setTimeout } from 'node:timers/promises';
@@ -458,6 +458,8 @@ describe.runIf(SOAK)('a member that has no disk space for a deletion that it has
     }
     await succeed('n3', 'POST', '/compact', {});
     await cluster.stop('n3', 'SIGKILL');
+    // A ballast as large as the data would have room for the deletions.
+    truncateSync(join(root, 'ballast'), 16 * MIB);
     resize(400 * MIB - availableBytes(root));
     for (const part of parts) await succeed('n1', 'DELETE', `/kv?prefix=${part}`);
 
