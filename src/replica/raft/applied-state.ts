@@ -54,9 +54,9 @@ const EMPTY_CHUNK = { after: '', items: [], next: '' } as const;
 const MAX_EMPTY_CHUNKS = 25;
 /**
  * Each chunk takes a round trip and a sync, in which busy clients write about one message. So that the transfer catches
- * up, a state with more than `items` items and keys is sent in chunks of up to `messages` messages.
+ * up, a state above `stateBytes` is sent in chunks of up to `messages` messages. No message is added beyond `items` items.
  */
-const LARGE_CHUNK = { items: 1000, messages: 4 } as const;
+const LARGE_CHUNK = { stateBytes: 1024 * 1024, messages: 4, items: 1000 } as const;
 
 /**
  * Manages checkpoints of the replicated state: writes them, restores from them, and reads them in chunks to send to
@@ -175,11 +175,6 @@ export class AppliedState {
     isAsyncCallback = true;
   }
 
-  /** Counts the items of a checkpoint, and the keys as well, because dozens of them share an item. */
-  #weigh(reader: SnapshotReader): number {
-    return reader.count + (this.state.stateMachine.footprint?.keyCount ?? 0);
-  }
-
   #limitPinnedMemory(changes: readonly StateChange[]): void {
     for (const [follower, openReader] of this.#readersByFollower) {
       // The limit is checked one checkpoint late, so that a single large checkpoint does not end a transfer.
@@ -249,7 +244,7 @@ export class AppliedState {
       // If a transfer of this checkpoint is already in progress, treat a request for its first chunk as a retransmission.
       // Raft restarts the transfer when a follower is silent, but the follower may just be busy receiving a large item.
       if (transfer?.index !== checkpoint.index || (after !== null && after !== transfer.after)) {
-        const { items, next } = readChunk(reader, after, maxBytes, this.#weigh(reader));
+        const { items, next } = readChunk(reader, after, maxBytes);
         const previousProgress =
           transfer?.index === checkpoint.index ? transfer.progress : { items: 0, bytes: 0 };
         const progress = {
@@ -346,9 +341,8 @@ function readChunk(
   reader: SnapshotReader,
   after: string | null,
   messageBytes: number,
-  itemCount: number,
 ): Omit<SnapshotChunk, 'after'> {
-  const parts = itemCount > LARGE_CHUNK.items ? LARGE_CHUNK.messages : 1;
+  const parts = reader.bytes > LARGE_CHUNK.stateBytes ? LARGE_CHUNK.messages : 1;
   let chunk = reader.read(after, messageBytes);
   for (let part = 1; part < parts; part += 1) {
     if (chunk.next === null || chunk.items.length >= LARGE_CHUNK.items) break;

@@ -187,7 +187,7 @@ export class Applier {
   }
 
   get #changedBytes(): number {
-    return this.#deps.state.stateMachine.footprint?.changedBytes ?? 0;
+    return this.#deps.state.stateMachine.changedBytes ?? 0;
   }
 
   *#takeCheckpoint(checkpoint: Checkpoint): Sliced {

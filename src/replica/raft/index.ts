@@ -28,4 +28,4 @@ export {
   unlessCorrupt,
   walkItems,
 } from './state-items.ts';
-export type { CheckableStateMachine, CommandResult, Footprint, StateMachine } from './state-machine.ts';
+export type { CheckableStateMachine, CommandResult, StateMachine } from './state-machine.ts';

@@ -8,7 +8,7 @@ import { servedStateOf } from '../support/served-state.ts';
  * Changed pages of leases could fill the heap or the disk without causing a checkpoint. And a state with many leases
  * counted as small, so a follower that was down for a moment needed a snapshot.
  *
- * Cause: the footprint of the server's state machine had only the pages of keys.
+ * Cause: the changed bytes of the server's state machine counted only the pages of keys.
  */
 
 const LEASE_COUNT = 1500;

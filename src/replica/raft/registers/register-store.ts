@@ -17,7 +17,7 @@ import { findItemShape, REGISTER_ITEMS } from '../../../wire/state-items.ts';
 import { applyRecovery, type RecoveryOperation } from '../disaster-recovery.ts';
 import { readRestoreStatus } from '../restore-status.ts';
 import { type ItemReader, StateItems, takeExisting, walkItems } from '../state-items.ts';
-import type { CheckableStateMachine, CommandResult, Footprint } from '../state-machine.ts';
+import type { CheckableStateMachine, CommandResult } from '../state-machine.ts';
 import { BOUNDS_ITEM, type BoundsItem, STRING_KEY_PREFIX } from './key-items.ts';
 import { KeyRegisters, nameOfKey } from './key-registers.ts';
 import { KEY_TABLE_PREFIXES, KeyTable } from './key-table.ts';
@@ -29,7 +29,6 @@ import { KEY_TABLE_PREFIXES, KeyTable } from './key-table.ts';
 export class RegisterStore implements CheckableStateMachine {
   readonly items = new StateItems();
   readonly keyTable = new KeyTable(this.items);
-  readonly footprint: Footprint = this.keyTable;
   readonly hashedPrefixes = KEY_TABLE_PREFIXES;
   revision = 0;
   readonly #registers: KeyRegisters;
@@ -41,6 +40,10 @@ export class RegisterStore implements CheckableStateMachine {
   /** @param steps receives every statechart transition, for tracing */
   constructor(steps?: Subject<ActorStep>) {
     this.#registers = new KeyRegisters(this.items, steps);
+  }
+
+  get changedBytes(): number {
+    return this.keyTable.changedBytes;
   }
 
   kindOf({ type }: Opaque): OperationKind | undefined {

@@ -3,7 +3,7 @@ import { invariant } from '../../../../../machines/assert.ts';
 import type { ReadOperation, RegisterOperation } from '../../../../../machines/operations.ts';
 import type { Bytes, KeyRange, KeyState, KeyValue } from '../../../../../machines/register/values.ts';
 import { LEASE_NOT_FOUND } from '../../../../../machines/server/lease.machine.ts';
-import type { Footprint, ItemReader, StateItems } from '../../../../replica/raft/index.ts';
+import type { ItemReader, StateItems } from '../../../../replica/raft/index.ts';
 import {
   KeyRegisters,
   KeyTable,
@@ -121,11 +121,6 @@ export class KeyStore {
   /** The size of the pages and blocks that the next checkpoint will write again. */
   get changedBytes(): number {
     return this.table.changedBytes + this.#leaseTable.pages.changedBytes;
-  }
-
-  /** The sizes of both tables. Each record of the lease table counts as a key. */
-  get footprint(): Footprint {
-    return { keyCount: this.count + this.#leaseTable.pages.keyCount, changedBytes: this.changedBytes };
   }
 
   /** About the space that a `purge` would free. */

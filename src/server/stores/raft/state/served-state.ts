@@ -9,7 +9,6 @@ import {
   CACHE_CHARACTERS,
   type CheckableStateMachine,
   type CommandResult,
-  type Footprint,
   type ItemReader,
   type RaftReplica,
   type RestoreStatus,
@@ -148,8 +147,8 @@ export class ServedState implements CheckableStateMachine {
     return this.#appliedIndex + this.#restoreStatus.offset;
   }
 
-  get footprint(): Footprint {
-    return this.keys.footprint;
+  get changedBytes(): number {
+    return this.keys.changedBytes;
   }
 
   get restoreStatus(): RestoreStatus {
