@@ -175,16 +175,6 @@ function findBacklogStart(log: Log, { snapshot, match, next }: Progress): number
   return match === 0 ? Math.min(next, log.base.index + 1) : match + 1;
 }
 
-/**
- * How many more checks of the quorum a follower may miss before it counts as down. One message
- * on a slow link, or the installation of a snapshot, can take longer than a check. Without this grace, each such pause
- * would restart the transfer. A follower that was up to date gets none.
- */
-export function graceAfterCheck({ settings, snapshots }: RaftContext, progress: Progress): number {
-  if (!progress.active) return Math.max(0, progress.grace - 1);
-  return progress.match < (snapshots.checkpoint?.index ?? 0) ? settings.graceChecks : 0;
-}
-
 /** The first entry of the longest tail that ends at `through` within both limits. */
 function findTailStart(log: Log, through: number, maxEntries: number, maxBytes: number): number {
   const lowestIndex = Math.max(log.base.index, through - maxEntries) + 1;

@@ -13,7 +13,8 @@ import { copyProgress, createProgress } from './progress.ts';
 
 /**
  * What happens when a node has lost log entries that it had acknowledged: it was started without its data directory, or
- * with an old copy, or has discarded them for a snapshot. It may also have forgotten its votes. So it could help to elect a leader that lacks committed entries.
+ * with an old copy, or has discarded them for a snapshot. It may also have forgotten its votes. So it could help to elect
+ * a leader that lacks committed entries.
  *
  * The rule: such a node is *recovering*. It does not vote, and the leader does not count it. The leader appends an entry
  * when it learns of the loss. The node counts again when the other members have committed this entry, and the node has

@@ -1,6 +1,6 @@
 import { invariant } from '../assert.ts';
 import type { EventOf } from '../chart.ts';
-import { addAppliedBytes, graceAfterCheck, planCheckpoint } from './checkpoints.ts';
+import { addAppliedBytes, planCheckpoint } from './checkpoints.ts';
 import {
   type Decision,
   decide,
@@ -269,7 +269,7 @@ export function forgetActivity(context: RaftContext): ContextPatch {
     progress.active = false;
     progress.wasActive = oldProgress.active;
     progress.eagerChecks = Math.max(0, oldProgress.eagerChecks - 1);
-    progress.grace = graceAfterCheck(context, oldProgress);
+    progress.grace = sender.graceAfterCheck(context, oldProgress);
     // The leader abandons the snapshot transfer to a silent follower. When it returns, the follower says where to
     // continue.
     if (!oldProgress.active && progress.grace === 0) progress.snapshot = null;

@@ -56,6 +56,15 @@ function startSnapshotIfNeeded(
 }
 
 /**
+ * How many more quorum checks a follower may miss before the leader abandons its transfer. One chunk on a slow link, or
+ * the installation of a snapshot, can take longer than a check. A follower that was up to date gets none.
+ */
+export function graceAfterCheck({ settings, snapshots }: RaftContext, progress: Progress): number {
+  if (!progress.active) return Math.max(0, progress.grace - 1);
+  return progress.match < (snapshots.checkpoint?.index ?? 0) ? settings.graceChecks : 0;
+}
+
+/**
  * Updates a follower's progress from its response to a chunk. A response about another snapshot only shows that it is
  * alive.
  */

@@ -128,7 +128,8 @@ export type HealthDependencies = {
 
 /**
  * Collects the health of all members. Each member sends a report to the others once a second, over the same connections
- * as Raft. Raft's decisions do not depend on the reports. The limits in them count by majority, like votes.
+ * as Raft. The limits in the reports count by majority, like votes. Raft's safety does not depend on them: it uses only
+ * a follower's free space, to limit the backlog that it retains.
  */
 export class HealthMonitor {
   readonly #deps: HealthDependencies;
