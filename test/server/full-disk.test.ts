@@ -823,12 +823,22 @@ it('a full node stops if it cannot write the removal of its garbage', async ({ s
   await expect.poll(() => cluster.failure('n1'), PATIENCE).toBe('planted');
 });
 
-it('the ballast grows with the data, up to half of the reserve', async ({ skip }) => {
+it('the ballast grows with the data, up to half of the reserve, and shrinks with their file', async ({
+  skip,
+}) => {
   const { directory } = await EmbeddedCluster.plan([]);
   const root = mountAt(join(directory, 'disk'), 400) ?? skip('this user may not mount a file system');
   const space = new DiskSpace(root);
   const sizes: number[] = [];
-  for (const usedMib of [1, 40, 200]) {
+  for (const [usedMib, fileMib] of [
+    [1, 1],
+    [40, 40],
+    [200, 200],
+    [1, 200],
+    [1, 1],
+  ] as const) {
+    writeFileSync(join(root, 'data.mdb'), '');
+    truncateSync(join(root, 'data.mdb'), fileMib * MIB);
     space.measure(usedMib * MIB);
     for (let tick = 0; tick < 5; tick += 1) {
       space.fillBallast();
@@ -836,7 +846,7 @@ it('the ballast grows with the data, up to half of the reserve', async ({ skip }
     }
     sizes.push(statSync(join(root, 'ballast')).size / MIB);
   }
-  expect(sizes).toEqual([32, 40, 50]);
+  expect(sizes).toEqual([32, 40, 50, 50, 32]);
 });
 
 describe('a journal', () => {

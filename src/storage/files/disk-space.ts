@@ -115,7 +115,10 @@ export class DiskSpace {
     }
   }
 
-  /** Grows the ballast towards its full size, but leaves the space that recent writes have requested. */
+  /**
+   * Grows the ballast towards its full size, but leaves the space that recent writes have requested. It shrinks with the
+   * database's file rather than with the data, whose size changes at each checkpoint.
+   */
   fillBallast(): void {
     if (this.#isFilling || this.runningShrinks > 0) return;
     this.#isFilling = true;
@@ -143,6 +146,8 @@ export class DiskSpace {
     try {
       const { totalBytes, availableBytes } = this.#statFileSystem();
       const size = this.#fileSize(BALLAST_FILE);
+      const maxSize = ballastBytesOf(totalBytes, Math.max(this.#usedBytes, this.#fileSize('data.mdb')));
+      if (size > maxSize) await truncate(join(this.#directory, BALLAST_FILE), maxSize);
       const nextSize = Math.min(
         ballastBytesOf(totalBytes, this.#usedBytes),
         Math.max(BASE_BALLAST_BYTES, size + BALLAST_STEP_BYTES),
