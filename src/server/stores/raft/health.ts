@@ -133,6 +133,7 @@ export type HealthDependencies = {
  */
 export class HealthMonitor {
   readonly #deps: HealthDependencies;
+  readonly #startedMs: number;
   readonly #meter = new LagMeter();
   readonly #reports = new Map<string, { readonly report: Report; readonly heardMs: number }>();
   /** The followers whose catch-up has been logged, with the time of the last line and whether it said "too slow". */
@@ -156,6 +157,7 @@ export class HealthMonitor {
 
   constructor(deps: HealthDependencies) {
     this.#deps = deps;
+    this.#startedMs = deps.nowMs();
   }
 
   /** Measures this node's health, sends the report to the other members, and logs the progress of lagging followers. */
@@ -422,7 +424,7 @@ export class HealthMonitor {
   }
 
   #warningsOf({ id, isReachable, version, lagEntries, catchUp, disk }: MemberHealth): string[] {
-    if (!isReachable) return [`${id} is not responding; start it, or remove it from the cluster`];
+    if (!isReachable) return [this.#describeSilence(id)];
     const warnings: string[] = [];
     if (this.#reportOf(id)?.lacksRoomForDeletions) warnings.push(describeLackOfSpace(id));
     if (disk?.isFull) warnings.push(describeFullDisk(id, disk));
@@ -436,6 +438,12 @@ export class HealthMonitor {
     if (version !== this.#version)
       warnings.push(`${id} runs version ${version}, and ${this.#deps.id} runs ${this.#version}`);
     return warnings;
+  }
+
+  #describeSilence(id: string): string {
+    return this.#deps.nowMs() - this.#startedMs < STALE_MS
+      ? `${this.#deps.id} has just started, and has no report from ${id} yet`
+      : `${id} is not responding; start it, or remove it from the cluster`;
   }
 
   #reportOf(node: string): Report | null {
