@@ -94,7 +94,11 @@ it('with --manual-init, only an operator bootstraps a cluster, and a majority wi
   };
   cluster = await EmbeddedCluster.plan(ids);
   await Promise.all(ids.map((id) => cluster.run(id, ...options)));
-  expect(await statusAfterElections()).toMatchObject({ leader: null, term: 0 });
+  expect(await statusAfterElections()).toMatchObject({
+    leader: null,
+    term: 0,
+    warnings: expect.arrayContaining([expect.stringContaining('actorum admin init')]),
+  });
   expect(cluster.log('n1')).toContain('actorum admin init');
   expect(await admin('n2', 'init')).toContain('has been bootstrapped');
   await Promise.all(ids.map((id) => cluster.ready(id)));

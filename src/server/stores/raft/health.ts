@@ -391,11 +391,14 @@ export class HealthMonitor {
 
   describe(): ClusterHealth {
     const { id, replica } = this.#deps;
-    const { leader, term } = replica.raft.snapshot.context;
+    const { leader, term, log } = replica.raft.snapshot.context;
     const members = this.#members();
     const warnings = members.flatMap((member) => this.#warningsOf(member));
-    if (leader === null)
-      warnings.unshift(`${id} has no leader; make sure that a majority of the voters is running`);
+    if (leader === null) {
+      const hint =
+        lastIndex(log) === 0 ? '. A new cluster with --manual-init needs "actorum admin init"' : '';
+      warnings.unshift(`${id} has no leader; make sure that a majority of the voters is running${hint}`);
+    }
     return { node: id, leader, term, members, warnings };
   }
 
