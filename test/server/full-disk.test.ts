@@ -351,6 +351,22 @@ it.for([...soakOnly('leader'), 'follower'])(
   },
 );
 
+it('a compaction without space for a copy says that it has emptied the key history', async ({ skip }) => {
+  const cluster = await EmbeddedCluster.plan(['n1']);
+  const root = mountSmallDisk(cluster, 'n1') ?? skip('this user may not mount a file system');
+  await cluster.run('n1');
+  const url = cluster.url('n1');
+  for (let i = 0; i < 40; i += 1) await ask(url, 'PUT', `/kv/${i}`, VALUE);
+  await ask(url, 'POST', '/compact', '{}');
+  writeFileSync(join(root, 'other'), Buffer.alloc(availableBytes(root)));
+  const { status, text } = await ask(url, 'POST', '/compact', '{}');
+  expect([status, text]).toEqual([
+    409,
+    expect.stringMatching(/key history was emptied.*a copy of the data needs/),
+  ]);
+  expect((await ask(url, 'GET', '/kv/39')).text).toBe(VALUE);
+});
+
 // A checkpoint writes a removal record for each key before it frees any. That once ended the node, at each start again.
 it('a full disk refuses a deletion that it cannot record, and accepts its parts', async ({ skip }) => {
   const cluster = await EmbeddedCluster.plan(['n1']);

@@ -65,7 +65,8 @@ export class Compactor {
     const obstacle = await this.#reclaim();
     if (obstacle !== null) throw unavailable(obstacle);
     await this.#space.shrink().catch((error) => {
-      throw operationFailed({ code: ERROR.abort, text: `nothing was compacted: ${messageOf(error)}` });
+      const text = `the key history was emptied, but the files were not defragmented: ${messageOf(error)}`;
+      throw operationFailed({ code: ERROR.abort, text });
     });
     this.#watch.measure();
     return { beforeBytes, afterBytes: this.#watch.use.fileBytes };
