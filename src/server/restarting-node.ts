@@ -31,8 +31,8 @@ export async function restartAfterDiscard(
         return reason;
       });
     };
-    // The first chunk may arrive before the node's ports are open.
-    if (node?.replica.hasDiscardedState) onFailure(node.failure!);
+    // Chunks arrive before the node's ports are open, so it may have stopped already.
+    if (node?.failure != null) onFailure(node.failure);
     else ownFailures.subscribe(onFailure);
   }
 
