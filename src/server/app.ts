@@ -40,7 +40,7 @@ import { addConsoleRoutes } from './routes/console-routes.ts';
 import { addCredentialMetrics, addDenialMetrics, createMetrics } from './routes/metrics.ts';
 import { BACKLOG } from './transport/sockets.ts';
 import { HttpError, malformed, unavailable } from './util/http-error.ts';
-import { constant, type Live } from './util/live.ts';
+import { constant, type Live, until } from './util/live.ts';
 
 /** A node's HTTP server, which serves both the client API and the admin API. */
 
@@ -96,12 +96,18 @@ export async function openHttp(options: HttpOptions): Promise<HttpServer> {
     addDenialMetrics(registry, auditLog);
   }, options.etcdMetrics);
   const hasHook = () => hook !== null;
-  const access: AccessOptions = { credentials, hosts, origins, hasHook, host };
+  const closing = new AbortController();
+  const access: AccessOptions = {
+    credentials: until(credentials, closing.signal),
+    hosts,
+    origins,
+    hasHook,
+    host,
+  };
   const checkOrigin = createOriginCheck(access);
   const requestLog = new RequestLog(log);
-  const closing = new AbortController();
 
-  const app = createApp(limits, credentials);
+  const app = createApp(limits, access.credentials);
   const openResponses = limitClients(app, limits, access, options.budget);
   trackRequests(app);
   const admit = createLoadCheck(limits, openResponses);

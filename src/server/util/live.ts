@@ -1,4 +1,4 @@
-import { NEVER, type Observable } from 'rxjs';
+import { fromEvent, NEVER, type Observable, takeUntil } from 'rxjs';
 
 /** A setting that can change while a node runs. */
 export type Live<T> = {
@@ -18,5 +18,15 @@ export function derive<T, U>(source: Live<T>, compute: (value: T) => U): Live<U>
       return compute(source.current);
     },
     changes: source.changes,
+  };
+}
+
+/** Returns the same setting, whose subscriptions end with the signal. They would keep a closed server in memory. */
+export function until<T>(source: Live<T>, signal: AbortSignal): Live<T> {
+  return {
+    get current() {
+      return source.current;
+    },
+    changes: source.changes.pipe(takeUntil(fromEvent(signal, 'abort'))),
   };
 }

@@ -1,4 +1,4 @@
-import { map, type Observable, Subject } from 'rxjs';
+import { map, type Observable, Subject, takeUntil } from 'rxjs';
 import { ERROR } from '../../../../machines/error-codes.ts';
 import type { ClientRequest, ClientResponse, NodeMessage } from '../../../../machines/maelstrom/events.ts';
 import { lastIndex } from '../../../../machines/raft/log.ts';
@@ -120,6 +120,7 @@ export class ClusterNode implements NodeCore {
   readonly #ports: ClusterPorts;
   /** Emits when a snapshot or a restore has replaced the state. */
   readonly #resets = new Subject<null>();
+  readonly #stops = new Subject<null>();
   readonly #member: Member;
   readonly #durable: RaftActors;
   readonly #skew: ClockSkew;
@@ -156,7 +157,8 @@ export class ClusterNode implements NodeCore {
     this.id = id;
     this.#ports = ports;
     this.executor = ports.executor;
-    listen(ports.executor.notices, notify);
+    // The executor outlives a node that restarts within its process.
+    listen(ports.executor.notices.pipe(takeUntil(this.#stops)), notify);
     this.#skew = new ClockSkew(ports, notify);
     const send: Ports['wire']['send'] = (src, to, body) =>
       ports.wire.send(src, to, this.#skew.stamp(to, body));
@@ -387,6 +389,7 @@ export class ClusterNode implements NodeCore {
     this.failure ??= 'it has stopped';
     this.#refuseWaiting();
     for (const slicer of this.#slicers) slicer.stop(unavailable(`${this.id} has stopped`));
+    this.#stops.next(null);
     this.#resets.complete();
     this.#durable.commits.complete();
   }
