@@ -137,7 +137,7 @@ it.each<Case>([
     ['neverDown()', `${BRIEF} --nemesis kill`, 1, 'n1 running (down)'],
     ['broadcast(true)', `${FAULTY},kill`, 0, 'stays down'],
     ['clocks()', `${LOAD} --nemesis clock-skew@3`, 1, '"clocks agree" does not hold'],
-    ['readOnly()', LOAD, 1, 'served no "write"'],
+    ['readOnly()', LOAD, 1, 'never replied to the'],
     ["lww(null, 'crash-stop')", `${LOAD} --nemesis kill`, 0, 'stays down'],
     ["lww('silent')", LOAD, 1, 'did not converge'],
     ['ryw(false)', LOAD, 0, 'SESSIONS KEPT'],
