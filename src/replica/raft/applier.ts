@@ -27,6 +27,11 @@ const MAX_UNSAVED = {
   diskShare: 1 / 16,
   heapShare: { log: 1 / 128, pages: 1 / 32 },
 } as const;
+/**
+ * The part of the heap that does not raise the limit for changed pages above that for the log. The key history, requests
+ * and responses can need most of it.
+ */
+const BASE_HEAP_BYTES = 256 * 1024 * 1024;
 /** Entries wait for a checkpoint when the changes take this many times their share of the heap. */
 const HEAP_OVERDRAFT = 2;
 /** The share of the heap that a snapshot may pin while a follower receives it. */
@@ -183,7 +188,9 @@ export class Applier {
   /** The memory of the changes since the latest checkpoint, as a multiple of their share of the heap. */
   get #heapUse(): number {
     const { log, pages } = MAX_UNSAVED.heapShare;
-    return Math.max(this.appliedState.appliedBytes / log, this.#changedBytes / pages) / this.#heapBytes;
+    const maxLogBytes = log * this.#heapBytes;
+    const maxPageBytes = Math.max(maxLogBytes, pages * (this.#heapBytes - BASE_HEAP_BYTES));
+    return Math.max(this.appliedState.appliedBytes / maxLogBytes, this.#changedBytes / maxPageBytes);
   }
 
   get #changedBytes(): number {

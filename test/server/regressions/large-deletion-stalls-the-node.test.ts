@@ -251,7 +251,7 @@ it.runIf(SOAK)(
       ID: lease,
       keys: true,
     });
-    expect(listing.message).toContain('in pages');
+    expect(listing.message, cluster.output('n1')).toContain('in pages');
     expect((await ask('DELETE', `/leases/${lease}`)).body.text).toContain('Delete in parts');
     expect(await ask('DELETE', '/kv?prefix=1')).toMatchObject({ status: 200 });
   },

@@ -30,8 +30,8 @@ async function startWithLeases(settings: Partial<RaftSettings>, heapBytes?: numb
 
 it('short entries that change many pages of leases cause a checkpoint', async () => {
   const maxChangedBytes = 20_000;
-  // Changed pages may take a 32nd of the heap.
-  const cluster = await startWithLeases({}, 32 * maxChangedBytes);
+  // Changed pages may take a 128th of a small heap.
+  const cluster = await startWithLeases({}, 128 * maxChangedBytes);
   for (let id = 1; id <= LEASE_COUNT; id += 100)
     cluster.begin({ type: 'lease', action: 'revoke', id: String(id) });
   await cluster.run(500);
