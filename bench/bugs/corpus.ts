@@ -65,10 +65,13 @@ export const BUGS: { readonly [name: string]: Chart } = {
   ),
   'Raft: the leader reads locally': raft([
     "read: { target: '.replicating', actions: 'appendRequest' }",
-    `read: {
-      guard: ({ context: { log, committed, term } }) => termAt(log, committed) === term,
-      actions: reply(({ context, event }) => apply(context.values, event)),
-    }`,
+    `read: [
+      {
+        guard: ({ context: { log, committed, term } }) => termAt(log, committed) === term,
+        actions: reply(({ context, event }) => apply(context.values, event)),
+      },
+      { target: '.replicating', actions: 'appendRequest' },
+    ]`,
   ]),
   'Raft: a duplicated vote counts twice': onFive(
     raft(['...new Set([...context.votes, event.src])', '...context.votes, event.src']),
