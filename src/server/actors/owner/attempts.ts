@@ -133,7 +133,7 @@ export class StepAttempts {
       outcome: { type: 'step_attempt', kind },
       hash: 0,
       ifIndex: undefined,
-      startByMs: Number.POSITIVE_INFINITY,
+      deadline: null,
       storedResult: null,
       reply,
     });

@@ -14,6 +14,9 @@ import type { Loaded } from './store.ts';
 /** A callback that receives a request's outcome and the commit index at which the request was applied. */
 export type ReplyCallback = (outcome: Outcome, index: number) => void;
 
+/** The wall-clock times at which a request has reached its owner, and at which its client gives up. */
+export type Deadline = { readonly arrivalMs: number; readonly endMs: number };
+
 /** A client request that is being processed. */
 export type ActiveRequest = {
   /** The key used to detect retries, or null if the request will never be retried. */
@@ -27,8 +30,8 @@ export type ActiveRequest = {
   readonly hash: number;
   /** An optional precondition: the request is applied only if the actor's latest step has this commit index. */
   readonly ifIndex: number | undefined;
-  /** The wall-clock deadline for starting the step. A later request is rejected, as its client will soon give up. */
-  readonly startByMs: number;
+  /** Null if no client waits. A request is rejected if its step cannot start early enough. */
+  readonly deadline: Deadline | null;
   readonly reply: ReplyCallback;
   /** The outcome to store, if the owner itself has made the request. */
   readonly outcome?: Outcome;
@@ -70,7 +73,7 @@ export class Deduplicator {
     op: ActorOperation,
     idempotencyKey: IdempotencyKey | null,
     reply: ReplyCallback,
-    startByMs: number,
+    deadline: Deadline,
     refusalKey: IdempotencyKey | null,
   ): void {
     const name = nameOf(op.actor, op.id);
@@ -80,12 +83,12 @@ export class Deduplicator {
         idempotencyKey,
         hash: 0,
         ifIndex,
-        startByMs,
+        deadline,
         storedResult: null,
         reply,
       });
     const resume = (index: number) => {
-      if (this.#deps.canSubmit(name)) this.admit(op, idempotencyKey, reply, startByMs, refusalKey);
+      if (this.#deps.canSubmit(name)) this.admit(op, idempotencyKey, reply, deadline, refusalKey);
       // The key was reused for a different actor, which has since moved to another process.
       else reply(buildReusedKeyError(idempotencyKey), index);
     };
@@ -97,7 +100,7 @@ export class Deduplicator {
       // The precondition is left out, because a retry may have read the actor again, after the original has changed it.
       hash: hash(0, `${op.type} ${name} ${op.payloadHash ?? getPayload(op)}`),
       ifIndex,
-      startByMs,
+      deadline,
       storedResult: null,
       reply: (outcome, index) => {
         reply(outcome, index);
@@ -131,7 +134,7 @@ export class Deduplicator {
       plain: { refusalKey: null },
       hash: ANY_REQUEST,
       ifIndex: undefined,
-      startByMs: Number.POSITIVE_INFINITY,
+      deadline: null,
       storedResult: null,
       copies,
       reply: (_outcome, index) => {

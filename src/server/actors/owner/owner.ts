@@ -64,7 +64,8 @@ const MAX_PENDING = 10_000;
 const MAX_PENDING_BYTES = 8 * 1024 * 1024;
 /**
  * A step must start this long before its request's deadline: `leastMs`, plus twice the recent peak of the time from the
- * start of a step to its commit. That peak halves every `halfLifeMs`.
+ * start of a step to its commit. That peak halves every `halfLifeMs`. It also applies to the requests that are already
+ * waiting, since a burst arrives before its first step is measured.
  */
 const RESERVE = { leastMs: 400, halfLifeMs: 2000 } as const;
 /** For this long after a takeover, messages from earlier epochs count as possibly started by the previous owner. */
@@ -161,6 +162,7 @@ export class Owner {
       hasRepeatedPromise: () => this.#invocations.hasRepeatedPromise(),
       freeTimerQuota: (name) => this.#timers.freeQuota(name),
       takenOverMs: () => this.#takenOverMs,
+      reserveMs: () => RESERVE.leastMs + 2 * this.#peakLatencyAt(deps.wallMs()),
       complete: (job, cause, result) => this.#complete(job, cause, result),
     });
     deps.executor.attach({
@@ -221,10 +223,8 @@ export class Owner {
     deadlineMs = Number.POSITIVE_INFINITY,
     refusalKey: IdempotencyKey | null = null,
   ): void {
-    const nowMs = this.#deps.wallMs();
-    // With half of its time to start, a request always passes an idle owner, however slow the latest commit was.
-    const reserveMs = Math.min((deadlineMs - nowMs) / 2, RESERVE.leastMs + 2 * this.#peakLatencyAt(nowMs));
-    this.#deduplicator.admit(op, idempotencyKey, reply, deadlineMs - reserveMs, refusalKey);
+    const deadline = { arrivalMs: this.#deps.wallMs(), endMs: deadlineMs };
+    this.#deduplicator.admit(op, idempotencyKey, reply, deadline, refusalKey);
   }
 
   #peakLatencyAt(nowMs: number): number {

@@ -35,6 +35,8 @@ type StepSchedulerDependencies = OwnerDependencies & {
   freeTimerQuota(name: string): void;
   /** Returns the wall-clock time at which this process last took over actors from another owner. */
   takenOverMs(): number;
+  /** Returns how long before its request's deadline a step must start, by the latest measurements. */
+  reserveMs(): number;
   /**
    * Receives the result of a job that has been removed from its queue.
    * @param cause the job's final trigger: an `expire` check that deletes the actor is `remove`
@@ -276,15 +278,15 @@ export class StepScheduler {
   #buildSequence(actor: LoadedActor, flow: Flow, first: JobCause, maxCharacters: number): RunningSequence {
     const { name, queue, row = null } = actor;
     const epoch = this.#deps.epochOf(name);
+    const reserveMs = this.#deps.reserveMs();
     const steps: StepOrder[] = [];
     let characters = 0;
     for (const job of queue) {
       const isFull = steps.length === (actor.isSlow ? 1 : MAX_SEQUENCE_STEPS) || characters >= maxCharacters;
       if (steps.length > 0 && (isFull || !this.#canFollow(job, queue[0]!))) break;
-      const { id, fault, request } = job;
+      const { id, fault } = job;
       const cause = steps.length === 0 ? first : (job.cause as JobCause);
-      const startByMs =
-        fault === null ? (request?.startByMs ?? Number.POSITIVE_INFINITY) : Number.POSITIVE_INFINITY;
+      const startByMs = findLatestStart(job, reserveMs);
       steps.push({ id, cause, token: `${epoch}-${id.toString(36)}`, fault, startByMs });
       if (steps.length === 1 || !maySaveTogether(row, cause)) characters += estimateSize(job);
     }
@@ -398,7 +400,8 @@ export class StepScheduler {
       const text = `${formatName(name)} had its latest step at ${index === null ? 'a later index' : `index ${index}`}, not ${request.ifIndex}`;
       return { cause, result: refuse(ERROR.preconditionFailed, text) };
     }
-    if (isExpired(job, wallMs())) return { cause, result: this.#refuseLate(job) };
+    if (wallMs() > findLatestStart(job, this.#deps.reserveMs()))
+      return { cause, result: this.#refuseLate(job) };
     if (cause.type === 'message' && outbox.isHolding(name)) return { cause, result: HELD };
     if (cause.type === 'message' && outbox.awaitsRetry(cause.message))
       return { cause, result: { kind: 'deadLetter', reason: 'the actor has refused it before' } };
@@ -468,6 +471,7 @@ export class StepScheduler {
   #sweep(): void {
     const { queue, executor, wallMs, wake } = this.#deps;
     const nowMs = wallMs();
+    const reserveMs = this.#deps.reserveMs();
     const sweptId = this.#sweptId;
     const isOld = ({ id }: Job) => id <= sweptId;
     this.#sweptId = executor.createId();
@@ -479,7 +483,9 @@ export class StepScheduler {
         if (job.request === undefined || !isOld(job)) return null;
         if (job.request.storedResult !== null) return UNCHANGED;
         // Reject a request now if its step would start too late, so that a flood cannot hit the open-request limit.
-        return isExpired(job, nowMs + position * actor.stepMs) ? this.#refuseLate(job) : null;
+        return nowMs + position * actor.stepMs > findLatestStart(job, reserveMs)
+          ? this.#refuseLate(job)
+          : null;
       });
       this.#freeQuotasIfBlocked(actor);
       if (!actor.isScheduled) queue.schedule(actor);
@@ -567,8 +573,14 @@ function followsTimer({ actor: { row }, cause, timeMs }: Job): boolean {
   return cause.type === 'due' ? row.dueMs <= cause.untilMs : row.dueMs < timeMs;
 }
 
-function isExpired({ request, fault }: Job, nowMs: number): boolean {
-  return request !== undefined && fault === null && nowMs > request.startByMs;
+/**
+ * The wall-clock time until which a job may start. A request always has half of its time for that, so it passes an idle
+ * owner, however slow the latest commit was.
+ */
+function findLatestStart({ request, fault }: Job, reserveMs: number): number {
+  if (request === undefined || request.deadline === null || fault !== null) return Number.POSITIVE_INFINITY;
+  const { arrivalMs, endMs } = request.deadline;
+  return endMs - Math.min((endMs - arrivalMs) / 2, reserveMs);
 }
 
 /** Estimates the size of a step's result in characters, from the sizes of its event and of the actor's row. */
