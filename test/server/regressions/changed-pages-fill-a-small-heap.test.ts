@@ -1,5 +1,5 @@
 /**
- * With a heap of 256 MiB and long keys, a node came within a few megabytes of the level at which V8 may end the process.
+ * With a heap of 256 MiB and long keys, the live heap of a node reached 195 MB, which left little room for a large read.
  * Cause: changed pages could take the same share of a small heap as of a large one, although the key history does not
  * shrink with the heap.
  */
