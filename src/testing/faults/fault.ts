@@ -1,3 +1,4 @@
+import type { RaftContext } from '../../../machines/raft/context.ts';
 import type { Prng } from '../../util/prng.ts';
 import type { Assumption, NodeFailures } from './assumptions.ts';
 import type { Send } from './sends.ts';
@@ -49,6 +50,8 @@ export type Fault<P extends ParameterValue = ParameterValue> = {
   readonly needsLargeValues?: true;
   /** It has little effect while one message carries all that a follower lacks. */
   readonly needsSmallMessages?: true;
+  /** It has little effect while the leader's log has all that a follower lacks. */
+  readonly needsSnapshots?: true;
   /** Its phases need several elections in a row, so a seed that draws it runs long, and has few other faults. */
   readonly needsElections?: true;
   /** The trace already shows its effects: stopped nodes, or cut links. */
@@ -128,7 +131,9 @@ export type FaultyNode = {
   readonly isDown: boolean;
   readonly leads: boolean;
   /** Its Raft chart; null while it is down. Only simulated nodes show it. */
-  readonly raft?: { readonly context: { readonly term: number; readonly commitIndex: number } } | null;
+  readonly raft?: { readonly context: RaftContext } | null;
+  /** It has discarded its state for a snapshot, and has no log again yet. Only simulated nodes show it. */
+  readonly lacksDiscardedState?: boolean;
   /** The error of its wall clock, in milliseconds. */
   clockOffsetMs: number;
   /** The extra duration of each sync, in milliseconds: the least and the most. */
@@ -232,6 +237,11 @@ export type FaultyCluster = {
   pause(node: FaultyNode): () => void;
   /** Crashes a node. @returns how many records of an unfinished batch are on its disk; null if there was no batch */
   crash(node: FaultyNode, outcome: WriteOutcome): number | null;
+  /**
+   * Crashes a node that never starts again. Only in the simulator.
+   * @returns false, and does nothing, if the nodes with intact disks that remain might be no majority
+   */
+  crashForGood?(node: FaultyNode): boolean;
   /** Starts a node from its disk, unless it runs. */
   start(node: FaultyNode): void;
   /** Lets a new client read or write the first key at this node, if the workload has keys. Only in the simulator. */

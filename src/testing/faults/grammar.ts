@@ -3,7 +3,7 @@ import { Prng } from '../../util/prng.ts';
 import { inWords, numberOption, UsageError } from '../../util/usage.ts';
 import { type Assumption, type Assumptions, listAssumptions, NodeFailures } from './assumptions.ts';
 import type { Fault, ParameterValue } from './fault.ts';
-import { ALL_FAULTS, FAULTS } from './index.ts';
+import { ALL_FAULTS, createFaultPrng, FAULTS } from './index.ts';
 import { isTriggered } from './triggered.ts';
 
 /**
@@ -221,7 +221,7 @@ const SHARE_BESIDE_ELECTIONS = 0.25;
 export function drawInjections(seed: number, faults: readonly Fault[]): readonly Injection[] {
   const prng = new Prng(seed ^ 0xfa17);
   const drawn = FAULTS.flatMap((fault) => {
-    const own = prng.fork();
+    const own = createFaultPrng(fault, prng);
     const { share, as } = fault.drawn;
     const isPresent = own.chance(share);
     const text = `${fault.name}${own.pick(as)}`;

@@ -1,3 +1,5 @@
+import { hash } from '../../util/hash.ts';
+import { Prng } from '../../util/prng.ts';
 import { badLink } from './bad-link.ts';
 import { bitFlip } from './bit-flip.ts';
 import { clockSkew } from './clock-skew.ts';
@@ -9,12 +11,14 @@ import type { Fault } from './fault.ts';
 import { ioError } from './io-error.ts';
 import { kill } from './kill.ts';
 import { killAll } from './kill-all.ts';
+import { killMinority } from './kill-minority.ts';
 import { leaderChurn } from './leader-churn.ts';
 import { LOAD_FAULTS } from './load.ts';
 import { lostDisk } from './lost-disk.ts';
 import { rollback, rollingReplacement } from './maintenance.ts';
 import { membership } from './membership.ts';
 import { bandwidth, clientLoss, duplicate, late, loss, reorder, veryLate } from './messages.ts';
+import { noSpace } from './no-space.ts';
 import { partition } from './partition.ts';
 import { pause } from './pause.ts';
 import { slowDisk } from './slow-disk.ts';
@@ -22,8 +26,8 @@ import { stuckDisk } from './stuck-disk.ts';
 import { transfer } from './transfer.ts';
 import { TRIGGERED_FAULTS } from './triggered.ts';
 
-/** The faults that a seed can draw. Each has its own PRNG, by its position here, so new ones belong at the end. */
-export const FAULTS: readonly Fault[] = [
+/** The faults that fork their PRNGs in this order. A change of this list would change the run of every seed. */
+const FORKING_FAULTS: readonly Fault[] = [
   kill,
   killAll,
   pause,
@@ -54,4 +58,15 @@ export const FAULTS: readonly Fault[] = [
   leaderChurn,
 ];
 
+/** The faults that derive their PRNGs from their names. A new fault belongs here, and changes only the seeds that draw it. */
+const DERIVING_FAULTS: readonly Fault[] = [noSpace, killMinority];
+
+/** The faults that a seed can draw. */
+export const FAULTS: readonly Fault[] = [...FORKING_FAULTS, ...DERIVING_FAULTS];
+
 export const ALL_FAULTS: readonly Fault[] = [...FAULTS, ...LOAD_FAULTS, ...TRIGGERED_FAULTS];
+
+/** Returns the PRNG of a fault. Call it once for each fault, in the order of `ALL_FAULTS`. */
+export function createFaultPrng(fault: Fault, prng: Prng): Prng {
+  return DERIVING_FAULTS.includes(fault) ? new Prng(hash(prng.state, fault.name)) : prng.fork();
+}

@@ -66,6 +66,8 @@ export class SimulatedCluster {
   readonly faults: FaultScheduler;
   readonly #options: ClusterOptions;
   readonly #failures: NodeFailures | undefined;
+  /** The nodes that have crashed for good. */
+  readonly stopped: Set<string>;
   #syncMs: number;
   #isBootstrapped = false;
   /** The number of requests that the operator has sent. */
@@ -79,6 +81,7 @@ export class SimulatedCluster {
     const initialMembers = this.names.slice();
     const { protocol } = options.options;
     this.#failures = protocol && new NodeFailures(protocol, initialMembers);
+    this.stopped = this.#failures?.stopped ?? new Set();
     this.memberships.see('', [{ index: 0, membership: membershipOf(initialMembers) }]);
     this.hosts = [
       ...initialMembers.map((name) => this.#create(name, initialMembers, false)),
@@ -130,16 +133,11 @@ export class SimulatedCluster {
     for (const host of this.hosts) if (host.hasRun) this.#revive(host);
     for (const { name, isDown, hasRun } of this.hosts) {
       invariant(
-        !isDown || !hasRun || this.refused.includes(name) || this.#failures?.stopped.has(name) === true,
+        !isDown || !hasRun || this.refused.includes(name) || this.stopped.has(name),
         'every node runs after healing',
         () => name,
       );
     }
-  }
-
-  /** The nodes of a user's protocol that have crashed for good. */
-  get stopped(): ReadonlySet<string> {
-    return this.#failures?.stopped ?? new Set();
   }
 
   /** Figures about the disks, for the report. */
@@ -152,6 +150,8 @@ export class SimulatedCluster {
       /** The numbers of acknowledged syncs, and of starts at which a node restored all acknowledged data. */
       syncs: sum(({ diskChecker }) => diskChecker.syncs),
       restarts: sum(({ diskChecker }) => diskChecker.restarts),
+      /** How often a node has discarded its state to make room for a snapshot. */
+      discards: sum(({ discards }) => discards),
       refused: this.refused,
     };
   }
@@ -180,6 +180,7 @@ export class SimulatedCluster {
       watcher,
       onCommit: (number) => this.#isCrashPoint(host, number),
       onFailure: () => this.#reviveLater(host),
+      onDiscard: () => this.#restartAfterDiscard(host),
       onRefusal: (refusal) => this.#refuse(host, refusal),
       send: (src, dest, body) => {
         this.faults.trigger(src, String(body.type), dest.startsWith('c'));
@@ -218,6 +219,17 @@ export class SimulatedCluster {
     this.#options.schedule.after(REVIVAL_MS, () => {
       if (host.incarnation === incarnation) this.#revive(host);
     });
+  }
+
+  #restartAfterDiscard(host: SimulatedHost): void {
+    const { watcher, record, tracer } = this.#options;
+    const nodes = [host.name];
+    const text = `${host.name} has discarded its state for a snapshot`;
+    watcher.onCrash?.(host);
+    tracer?.fault({ fault: 'crash', nodes, text });
+    tracer?.fault({ fault: 'restart', nodes, text: `${host.name} starts again, from its disk` });
+    record('discard', nodes, text);
+    host.restartAfterDiscard();
   }
 
   #refuse(host: SimulatedHost, { refused, text }: StartRefusal): void {
@@ -265,6 +277,7 @@ export class SimulatedCluster {
       disturb: (fault, links) => network.links.disturb(fault, links),
       pause: (node) => this.#pause(hostOf(node)),
       crash: (node, outcome) => this.#crash(hostOf(node), outcome),
+      crashForGood: (node) => this.#crashForGood(hostOf(node)),
       start: (node) => this.#start(hostOf(node)),
       request: (kind, { name }) => this.#options.request(kind, name),
       burst: this.#options.burst,
@@ -318,10 +331,19 @@ export class SimulatedCluster {
     return left;
   }
 
+  #crashForGood(host: SimulatedHost): boolean {
+    const { name } = host;
+    if (this.stopped.has(name) || !this.memberships.canLose(name, this.#options.schedule.nowMs)) return false;
+    this.memberships.corrupt.add(name);
+    this.stopped.add(name);
+    if (!host.isDown) this.#crash(host, 'lost');
+    return true;
+  }
+
   /** Starts a node from its disk, unless it runs. If the disk cannot be used, the node stays down. */
   #start(host: SimulatedHost): void {
     const { name, isDown, hasRun } = host;
-    if (!isDown || this.#failures?.stopped.has(name)) return;
+    if (!isDown || this.stopped.has(name)) return;
     if (!this.names.includes(name)) this.names.push(name);
     const text = `${name} starts ${hasRun ? 'again, from its disk' : 'for the first time'}`;
     this.#options.tracer?.fault({ fault: 'restart', nodes: [name], text });
@@ -329,6 +351,7 @@ export class SimulatedCluster {
   }
 
   #revive(host: SimulatedHost): void {
+    if (host.isUp && !host.drive.hasFailed) return;
     if (host.failure !== null || host.drive.hasFailed) this.#crash(host, 'lost');
     this.#start(host);
   }

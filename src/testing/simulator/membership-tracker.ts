@@ -17,7 +17,7 @@ export class MembershipTracker {
   readonly #known = new Map<string, readonly MembershipAt[]>();
   #latest: readonly Membership[] | null = null;
   #asked: { readonly membership: Membership; readonly untilMs: number }[] = [];
-  /** Nodes whose disks are corrupt, or may be, so that their promises may be lost. */
+  /** The nodes whose promises may be lost: their disks are corrupt, or may be, or they have crashed for good. */
   readonly corrupt = new Set<string>();
 
   /**

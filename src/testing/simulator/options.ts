@@ -218,8 +218,26 @@ export function faultsFor(workload: Workload, hasActors = false): readonly Fault
   );
 }
 
-/** The options that a seed draws. @param given the workload; if absent, the seed draws lin-kv or ryw-kv */
-export function drawOptions(seed: number, given?: Workload, hasActors = false): SimulationOptions {
+/** A follower that has missed a few entries needs a snapshot of several chunks, and the run lasts long enough to send it. */
+const FREQUENT_SNAPSHOTS = {
+  seconds: 6,
+  keys: 5,
+  valueBytes: 400,
+  checkpointEntries: 5,
+  trailingEntries: 0,
+} as const;
+
+/**
+ * The options that a seed draws.
+ * @param given the workload; if absent, the seed draws lin-kv or ryw-kv
+ * @param givenFaults the faults that will replace the drawn ones. If they need snapshots, the run gets them
+ */
+export function drawOptions(
+  seed: number,
+  given?: Workload,
+  hasActors = false,
+  givenFaults?: readonly Injection[],
+): SimulationOptions {
   const prng = new Prng(seed ^ 0x5eed);
   // Clients of ryw-kv also do everything that those of lin-kv do.
   const drawn = prng.pick(['lin-kv', 'ryw-kv', 'ryw-kv', 'ryw-kv'] as const);
@@ -240,7 +258,7 @@ export function drawOptions(seed: number, given?: Workload, hasActors = false): 
   const isNarrow = someFault(nemesis, ({ needsLargeValues }) => needsLargeValues);
   const isLong = someFault(nemesis, ({ needsElections }) => needsElections);
   const isOperated = seed % 10 === 8 && hasLog(workload) && !hasActors;
-  return {
+  const options: SimulationOptions = {
     seed,
     workload,
     nodes: prng.pick([3, 3, 5, 5, 4, 1, 2]),
@@ -266,6 +284,8 @@ export function drawOptions(seed: number, given?: Workload, hasActors = false): 
     crashAt: null,
     ...(isOperated && drawOperatorRun(prng)),
   };
+  const hasSnapshots = someFault(givenFaults ?? options.nemesis, ({ needsSnapshots }) => needsSnapshots);
+  return hasSnapshots ? { ...options, ...FREQUENT_SNAPSHOTS } : options;
 }
 
 /**
@@ -462,7 +482,7 @@ export function givenOf(options: SimulationOptions): (readonly [name: string, te
   const { seed, workload, mode, crashAt, timedFaults, moves = [], bug, protocol, settings } = options;
   const drawn = protocol
     ? drawProtocolOptions(seed, protocol, options.nemesis)
-    : drawOptions(seed, workload, options.actors !== undefined);
+    : drawOptions(seed, workload, options.actors !== undefined, options.nemesis);
   const unless = <T>(value: T, usual: T) => (value === usual ? null : value);
   const all = {
     topology: settings?.topology,

@@ -136,7 +136,7 @@ export function optionsFor({ fixed }: { readonly fixed: Fixed }, seed: number): 
   const { crashRate, clientsPerNode, ...others } = fixed;
   const drawn = fixed.protocol
     ? drawProtocolOptions(seed, fixed.protocol, fixed.nemesis)
-    : drawOptions(seed, fixed.workload, fixed.actors !== undefined);
+    : drawOptions(seed, fixed.workload, fixed.actors !== undefined, fixed.nemesis);
   const options = { ...drawn, ...others };
   if (clientsPerNode !== undefined)
     options.concurrency = Math.min(clientsPerNode * options.nodes, MAX_CLIENTS);

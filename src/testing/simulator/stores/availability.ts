@@ -9,7 +9,7 @@ import type { Schedule } from '../schedule.ts';
 export type AvailabilityOptions = {
   readonly schedule: Pick<Schedule, 'nowMs'>;
   readonly links: Pick<Links, 'isSound'>;
-  readonly hosts: readonly Pick<SimulatedHost, 'name' | 'incarnation' | 'isRunning' | 'isDiskSound'>[];
+  readonly hosts: readonly Pick<SimulatedHost, 'name' | 'crashes' | 'isUp' | 'isDiskSound'>[];
   /** The memberships that may be in force now: the latest in the log of each node. None is empty. */
   memberships(): readonly Membership[];
   /** How long a healthy majority may fail to serve its clients, in milliseconds: see `availabilityLimitMs`. */
@@ -59,14 +59,14 @@ export class Unavailable extends RunFailure {
 /**
  * Checks whether a cluster serves its clients while faults are active. A majority is healthy while its nodes run, are
  * connected to each other and have working disks. This class gets that from the simulated machines and links, not from
- * the nodes.
+ * the nodes. So only a fault excuses a node. A state that the node has chosen, such as a restart after a discard, does not.
  *
  * The time starts again when a fault can cause an election: it affects a possible leader, members change, or a message
  * of an election is lost. A slow disk does not restart it, because a leader with a slow disk has to hand over.
  */
 export class Availability {
   readonly #options: AvailabilityOptions;
-  readonly #incarnations = new Map<string, number>();
+  readonly #crashes = new Map<string, number>();
   /** Since when each node has been running with a working disk. */
   readonly #healthyMs = new Map<string, number>();
   /** Since when two running nodes have been connected, by both names in either order. */
@@ -86,19 +86,19 @@ export class Availability {
   update(): void {
     const { hosts, links } = this.#options;
     for (const host of hosts) {
-      const { name, incarnation } = host;
-      const isSameIncarnation = this.#incarnations.get(name) === incarnation;
-      this.#incarnations.set(name, incarnation);
-      if (!isSameIncarnation) {
+      const { name, crashes } = host;
+      const hasNotCrashed = this.#crashes.get(name) === crashes;
+      this.#crashes.set(name, crashes);
+      if (!hasNotCrashed) {
         this.#healthyMs.delete(name);
         if (this.#candidates.includes(name)) this.disturb();
       }
-      this.#mark(this.#healthyMs, name, host.isRunning && host.isDiskSound);
+      this.#mark(this.#healthyMs, name, host.isUp && host.isDiskSound);
       for (const other of hosts) {
         if (other === host) continue;
-        const isLinked = host.isRunning && other.isRunning && links.isSound(name, other.name);
+        const isLinked = host.isUp && other.isUp && links.isSound(name, other.name);
         for (const link of [`${name} ${other.name}`, `${other.name} ${name}`]) {
-          if (!isSameIncarnation) this.#linkedMs.delete(link);
+          if (!hasNotCrashed) this.#linkedMs.delete(link);
           this.#mark(this.#linkedMs, link, isLinked);
         }
       }
@@ -184,7 +184,7 @@ export class Availability {
   }
 
   #findCandidates(): readonly string[] {
-    const running = this.#options.hosts.filter(({ name, isRunning }) => isRunning && this.#isVoter(name));
+    const running = this.#options.hosts.filter(({ name, isUp }) => isUp && this.#isVoter(name));
     const names = running.map(({ name }) => name);
     const near = (name: string) =>
       names.filter((other) => other === name || this.#linkedMs.has(`${name} ${other}`));
@@ -218,7 +218,7 @@ const SETTLING_MS = 1000;
  */
 export class NodeAvailability {
   readonly #options: Pick<AvailabilityOptions, 'schedule' | 'hosts'>;
-  readonly #healthy = new Map<string, { readonly incarnation: number; readonly sinceMs: number }>();
+  readonly #healthy = new Map<string, { readonly crashes: number; readonly sinceMs: number }>();
 
   constructor(options: Pick<AvailabilityOptions, 'schedule' | 'hosts'>) {
     this.#options = options;
@@ -227,10 +227,10 @@ export class NodeAvailability {
   /** Called when a fault has begun or ended. */
   update(): void {
     const { hosts, schedule } = this.#options;
-    for (const { name, incarnation, isRunning, isDiskSound } of hosts) {
-      if (!isRunning || !isDiskSound) this.#healthy.delete(name);
-      else if (this.#healthy.get(name)?.incarnation !== incarnation)
-        this.#healthy.set(name, { incarnation, sinceMs: schedule.nowMs });
+    for (const { name, crashes, isUp, isDiskSound } of hosts) {
+      if (!isUp || !isDiskSound) this.#healthy.delete(name);
+      else if (this.#healthy.get(name)?.crashes !== crashes)
+        this.#healthy.set(name, { crashes, sinceMs: schedule.nowMs });
     }
   }
 
