@@ -139,12 +139,12 @@ function checkNewMajority(context: RaftContext, change: ChangeMembersOperation):
 
 /**
  * Whether the leader knows that the node runs and has lost no entries. A `match` of 0 means that the node has not
- * acknowledged an entry to this leader yet. A node that needs a snapshot may discard its entries at any time.
+ * acknowledged an entry to this leader yet.
  */
 function canVote({ settings, progress }: RaftContext, node: string): boolean {
   if (node === settings.id) return true;
-  const { state, active, wasActive, match, recovery } = progress[node]!;
-  return (active || wasActive) && match > 0 && state !== 'snapshot' && isRecoverySettled(recovery);
+  const { active, wasActive, match, recovery } = progress[node]!;
+  return (active || wasActive) && match > 0 && isRecoverySettled(recovery);
 }
 
 function latestMembership(memberships: readonly MembershipAt[]): MembershipAt {

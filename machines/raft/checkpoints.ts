@@ -80,19 +80,35 @@ export function addAppliedBytes(context: RaftContext, through: number, log = con
   let bytes = 0;
   for (let index = commitIndex + 1; index <= through; index += 1) bytes += entryAt(log, index).bytes;
   if (bytes === 0) return snapshots;
-  const { checkpoint, checkpointing, stateBytes, isRequested, incoming, recovering } = snapshots;
+  const { checkpoint, checkpointing, stateBytes, isRequested, incoming, discardedFor, recovering } =
+    snapshots;
   const appliedBytes = snapshots.appliedBytes + bytes;
-  return { checkpoint, checkpointing, stateBytes, appliedBytes, isRequested, incoming, recovering };
+  return {
+    checkpoint,
+    checkpointing,
+    stateBytes,
+    appliedBytes,
+    isRequested,
+    incoming,
+    discardedFor,
+    recovering,
+  };
 }
 
-/** Makes the next checkpoint due, however little was applied since the last one. */
-export function hastenCheckpoint({ snapshots }: RaftContext): ContextPatch {
-  return { snapshots: { ...snapshots, isRequested: true } };
+/**
+ * Starts a checkpoint, however little was applied since the last one. That needs no leader. If nothing was applied, or a
+ * checkpoint is being written, the next one is due as soon as possible.
+ */
+export function hastenCheckpoint(context: RaftContext): ContextPatch {
+  const { log, memberships, commitIndex } = context;
+  const requested = { ...context, snapshots: { ...context.snapshots, isRequested: true } };
+  const { snapshots, due } = planCheckpoint(requested, log, memberships, commitIndex);
+  return { snapshots, decided: decide({ checkpoint: due }) };
 }
 
 /** Gives up the pending checkpoint, and makes the next one due. */
-export function retryCheckpoint(context: RaftContext): ContextPatch {
-  return hastenCheckpoint({ ...context, snapshots: { ...context.snapshots, checkpointing: null } });
+export function retryCheckpoint({ snapshots }: RaftContext): ContextPatch {
+  return { snapshots: { ...snapshots, checkpointing: null, isRequested: true } };
 }
 
 export function takeCheckpoint({ decided: { checkpoint } }: RaftContext): readonly RaftEffect[] {

@@ -40,7 +40,7 @@ export type Due = 'now' | 'soon' | 'later';
 /** What a leader knows of one follower (thesis section 10.2.1; the shape follows etcd's tracker). */
 export type Progress = {
   readonly state: ReplicationState;
-  /** The follower's log equals the leader's up to this index. Never decreases while the leader leads. */
+  /** The follower's log equals the leader's up to this index. It decreases only if the follower loses or discards entries. */
   readonly match: number;
   /** The first index to send next. Always above `match`. */
   readonly next: number;
@@ -196,6 +196,8 @@ export type Snapshots = {
   readonly isRequested: boolean;
   /** The snapshot that this node is receiving; null for none. */
   readonly incoming: IncomingSnapshot | null;
+  /** The latest snapshot for which this node has discarded its log and its state; null for none. See `discard.ts`. */
+  readonly discardedFor: Checkpoint | null;
   /**
    * While this node is recovering, its incarnation; otherwise 0. A node recovers if it may lack entries that an earlier
    * incarnation had acknowledged.
@@ -216,7 +218,10 @@ export type RaftContext = {
   /** The leader of `term`; null while this node does not know it. */
   readonly leader: string | null;
   readonly log: Log;
-  /** The members of the cluster: the latest membership in the log, committed or not (thesis section 4.1). */
+  /**
+   * The members of the cluster: the latest membership in the log, committed or not (thesis section 4.1). A node that has
+   * discarded its log starts with the members of its snapshot.
+   */
   readonly membership: Membership;
   /** All members except this node, sorted. As a leader, it sends its log to them. */
   readonly peers: readonly string[];
@@ -279,6 +284,8 @@ export type RestoredState = {
   readonly stateBytes?: number;
   /** The snapshot that the node was receiving; null for none. */
   readonly incoming: IncomingSnapshot | null;
+  /** The latest snapshot for which the node has discarded its log and its state; left out for none. */
+  readonly discardedFor?: Checkpoint;
   /** The node had lost entries, and has not got all of them back. */
   readonly recovering?: boolean;
   /** The identity of the cluster; left out if the node has not learnt it yet. */
@@ -306,15 +313,20 @@ export function createRaftContext({ input }: { input: RaftInput }): RaftContext 
   const cluster =
     followLog(id, clusterAtCheckpoint.memberships, index, slice(log, index + 1, lastIndex(log))) ??
     clusterAtCheckpoint;
+  const discardedFor = restored?.discardedFor ?? null;
+  const members =
+    discardedFor !== null && lastIndex(log) === 0
+      ? clusterAt(id, discardedFor.index, discardedFor.membership)
+      : cluster;
   return {
     settings,
-    electionTimeout: drawElectionTimeout({ settings, membership: cluster.membership, term, log }, seed >>> 0),
+    electionTimeout: drawElectionTimeout({ settings, membership: members.membership, term, log }, seed >>> 0),
     term,
     votedFor: restored?.votedFor ?? null,
     leader: null,
     log,
-    membership: cluster.membership,
-    peers: cluster.peers,
+    membership: members.membership,
+    peers: members.peers,
     memberships: cluster.memberships,
     commitIndex: index,
     deferredIn: null,
@@ -332,6 +344,7 @@ export function createRaftContext({ input }: { input: RaftInput }): RaftContext 
       appliedBytes: 0,
       isRequested: false,
       incoming: restored?.incoming ?? null,
+      discardedFor,
       recovering: mayLackEntries(input) ? Math.max(1, incarnation) : 0,
     },
     decided: NOTHING_DECIDED,

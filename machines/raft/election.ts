@@ -8,6 +8,7 @@ import {
   NOTHING_OWN,
   type RaftContext,
 } from './context.ts';
+import { isAwaitingSnapshot, reachesDiscardPoint } from './discard.ts';
 import { drawElectionTimeout, type ElectionTimeout } from './election-timeout.ts';
 import type { RaftEffect, RaftEvent, RaftMessage } from './events.ts';
 import { isUpToDate, lastIndex, lastTerm } from './log.ts';
@@ -124,11 +125,11 @@ export function startVote(context: RaftContext): ContextPatch {
 /**
  * Whether this node may start an election: not if it knows a committed membership without it. While that membership
  * is not committed, this node may be the only one that has it, and so the only one that can win (thesis section
- * 4.2.2). It does not count its own vote then.
+ * 4.2.2). It does not count its own vote then. A node that has discarded its log waits for its snapshot first.
  */
 export function mayCampaign(context: RaftContext): boolean {
   const { settings, memberships, commitIndex, log } = context;
-  if (!mayParticipate(context, lastIndex(log))) return false;
+  if (!mayParticipate(context, lastIndex(log)) || isAwaitingSnapshot(context)) return false;
   for (let position = memberships.length - 1; position >= 0; position -= 1) {
     const { index, membership } = memberships[position]!;
     if (isVoter(membership, settings.id)) return true;
@@ -189,7 +190,16 @@ export function hasLost({ membership, votes }: RaftContext): boolean {
 
 /** Whether the candidate's log has all entries that may be committed (paper section 5.4.1). */
 export function isCandidateUpToDate(context: RaftContext, event: VoteRequestEvent): boolean {
-  return mayParticipate(context, event.lastIndex) && isUpToDate(context.log, event.lastTerm, event.lastIndex);
+  return (
+    mayParticipate(context, event.lastIndex) &&
+    reachesDiscardPoint(context, event.lastTerm, event.lastIndex) &&
+    isUpToDate(context.log, event.lastTerm, event.lastIndex)
+  );
+}
+
+/** Whether this node has every entry that its vote protects. Only then may it become a candidate without a pre-vote. */
+export function hasWholeLog(context: RaftContext): boolean {
+  return !isRecovering(context) && !isAwaitingSnapshot(context);
 }
 
 /**

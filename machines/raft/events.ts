@@ -80,6 +80,8 @@ export type AppendResponse = Header & {
   readonly round: number;
   /** The follower's incarnation, if it has lost entries and does not have all of them again. */
   readonly recovering?: number;
+  /** On failure, the index of the snapshot for which the follower has discarded its log, until its log reaches it. */
+  readonly awaited?: number;
 };
 
 /**
@@ -143,8 +145,6 @@ export type SnapshotRequest = Header & {
   readonly next: string | null;
   /** The round of reads that waits for a majority; 0 for none. */
   readonly round: number;
-  /** The other members have this checkpoint, and form a quorum. So the follower may discard its old state to make room. */
-  readonly mayDiscard?: true;
 };
 
 /** The response to a SnapshotRequest, sent once the chunk is durable. */
@@ -307,7 +307,7 @@ export type RaftEvent =
     }
   /** The log is durable up to its entry at `index`, which is of `term`. */
   | { readonly type: 'log.durable'; readonly index: number; readonly term: number }
-  /** The node needs a checkpoint soon, to free the disk space of deleted data, or the memory of changes. */
+  /** The node needs a checkpoint soon, to free disk space or memory, or to shorten its next start. */
   | { readonly type: 'checkpoint.requested' }
   /**
    * The checkpoint at `index` is durable. The more `stateBytes` it has, the longer the log may grow until the next one,
@@ -383,7 +383,6 @@ export type RaftEffect =
       readonly round: number;
       readonly checkpoint: Checkpoint;
       readonly after: string | null;
-      readonly mayDiscard?: true;
     }
   /** `to` gets no more chunks, so the reader of its checkpoint can be closed. */
   | { readonly type: 'snapshot.end'; readonly to: string }
@@ -403,6 +402,8 @@ export type RaftEffect =
    * completely or not at all.
    */
   | { readonly type: 'snapshot.install'; readonly checkpoint: Checkpoint }
+  /** Remove the chunks of an unfinished snapshot from the disk. */
+  | { readonly type: 'snapshot.abandon' }
   /** Replace the applied state by the checkpoint on disk. */
   | { readonly type: 'state.restore'; readonly checkpoint: Checkpoint }
   /** Start a timer, whose event comes after `ms` milliseconds. */

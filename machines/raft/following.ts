@@ -1,6 +1,7 @@
 import { invariant } from '../assert.ts';
 import { planCheckpoint } from './checkpoints.ts';
 import { decide, NOTHING_DECIDED, type RaftContext } from './context.ts';
+import { awaitedIndex } from './discard.ts';
 import { drawElectionTimeout, type ElectionTimeout } from './election-timeout.ts';
 import type { AppendRequest, AppendResponse, Entry, RaftEffect, SnapshotRequest } from './events.ts';
 import { append, keepThrough, lastIndex, termAt } from './log.ts';
@@ -135,6 +136,7 @@ export function reject(context: RaftContext, event: AppendRequest): readonly Raf
   const { prevIndex, round } = event;
   const termAtPrevIndex = prevIndex <= lastIndex(log) ? termAt(log, prevIndex) : 0;
   const conflict = describeConflict(log, prevIndex, termAtPrevIndex);
+  const awaited = awaitedIndex(context);
   return [
     respond(context, event, {
       type: 'append.response',
@@ -143,6 +145,7 @@ export function reject(context: RaftContext, event: AppendRequest): readonly Raf
       index: prevIndex,
       conflict,
       round,
+      ...(awaited !== 0 && { awaited }),
     }),
   ];
 }

@@ -1,5 +1,6 @@
 import { invariant } from '../assert.ts';
 import type { PlannedAppend, PlannedChunk, Progress, RaftContext, ReplicationState } from './context.ts';
+import { hasDiscardedMatch } from './discard.ts';
 import type { AppendResponse } from './events.ts';
 import { bytesOf, chunkEnd, firstIndexOfTerm, type Log, lastIndex, lastIndexOfTerm } from './log.ts';
 import { REPEATED_BYTES } from './settings.ts';
@@ -301,8 +302,10 @@ function applyRejection(
   const { index: rejectedIndex, conflict } = response;
   const { state, match, next, recovery } = oldProgress;
   // A recovering follower may have less than `match`, because that can come from a late response of an earlier
-  // incarnation. So the leader may have to probe from the beginning of the log.
-  const verifiedIndex = recovery === null || match >= recovery.since ? match : 0;
+  // incarnation. So may a follower that has discarded its log. The leader then probes from the beginning if necessary.
+  const mayLackMatch =
+    (recovery !== null && match < recovery.since) || hasDiscardedMatch(oldProgress, response);
+  const verifiedIndex = mayLackMatch ? 0 : match;
   // A follower never rejects an entry that it has acknowledged, so such a rejection must be a late response to an
   // earlier message.
   const isOutdated =

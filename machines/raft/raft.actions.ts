@@ -94,6 +94,8 @@ export const raftActions = {
   commitThroughSnapshot: update('snapshot.request', receiver.commitThroughSnapshot),
   takeChunk: update('snapshot.request', receiver.takeChunk),
   installSnapshot: update('snapshot.request', receiver.installSnapshot),
+  abandonSnapshot: update(receiver.abandonSnapshot),
+  removeChunks: effects(() => [{ type: 'snapshot.abandon' }]),
   stageChunk: effects('snapshot.request', receiver.stageChunk),
   persistSnapshot: effects('snapshot.request', receiver.persistSnapshot),
   restoreState: effects('snapshot.request', receiver.restoreState),
@@ -149,7 +151,7 @@ export const raftActions = {
 export const raftGuards = {
   /** The only voter, whose own vote is a majority. A recovering node may only lack the entry that added others. */
   isAlone: guard(
-    (context) => isSoleVoter(context.membership, context.settings.id) && !recovery.isRecovering(context),
+    (context) => isSoleVoter(context.membership, context.settings.id) && election.hasWholeLog(context),
   ),
   isDisruptive: guard('term.seen', election.isDisruptive),
   defersTo: guard('prevote.request', election.defersTo),
@@ -169,6 +171,7 @@ export const raftGuards = {
   holdsSnapshot: guard('snapshot.request', receiver.holdsSnapshot),
   completesSnapshot: guard('snapshot.request', receiver.completesSnapshot),
   extendsSnapshot: guard('snapshot.request', receiver.extendsSnapshot),
+  hasUselessChunks: guard(receiver.hasUselessChunks),
   isSendingSnapshot: guard('snapshot.unavailable', (context, { to }) =>
     sender.isSendingSnapshot(context, to),
   ),
@@ -177,9 +180,9 @@ export const raftGuards = {
   /** The requests are for the leader of this term, or the durable entries are of this term. */
   isForThisTerm: guard('requests.proposed', 'log.durable', ({ term }, event) => event.term === term),
   isTransferable: guard('transfer.requested', changes.isTransferable),
-  /** This node is an old or a new voter in the latest membership of its log, and may vote. */
+  /** This node is an old or a new voter in the latest membership of its log, and has its whole log. */
   isVoter: guard(
-    (context) => isVoter(context.membership, context.settings.id) && !recovery.isRecovering(context),
+    (context) => isVoter(context.membership, context.settings.id) && election.hasWholeLog(context),
   ),
   mayCampaign: guard(election.mayCampaign),
   isNewRequest: guard('change.requested', 'transfer.requested', changes.isNewRequest),

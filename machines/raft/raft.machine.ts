@@ -97,9 +97,8 @@ export const raftMachine = setup({
     ],
     'prevote.request': [{ guard: 'isUpToDate', actions: 'grant' }, { actions: 'refuse' }],
     'checkpoint.requested': {
-      actions: 'hastenCheckpoint',
-      description:
-        "A checkpoint starts with the leader's next turn, or when a follower next receives entries.",
+      actions: ['hastenCheckpoint', 'takeCheckpoint'],
+      description: 'A checkpoint starts now, unless nothing was applied or another one is being written.',
     },
     'checkpoint.durable': [
       {
@@ -118,7 +117,14 @@ export const raftMachine = setup({
       },
       { actions: 'countUnexpected' },
     ],
-    'turn.ended': { description: 'Only a leader has something to send at the end of a turn.' },
+    'turn.ended': [
+      {
+        guard: 'hasUselessChunks',
+        actions: ['abandonSnapshot', 'removeChunks'],
+        description: 'No leader will complete the snapshot that this node was receiving.',
+      },
+      { description: 'Only a leader has something to send at the end of a turn.' },
+    ],
     'log.durable': { description: 'Only a leader tracks the replication of its entries.' },
     '*': {
       actions: 'countUnexpected',
@@ -147,7 +153,7 @@ export const raftMachine = setup({
               { guard: 'mayCampaign', target: '#raft.candidate.preVote' },
               {
                 description:
-                  'Learners, removed nodes and nodes without a cluster never start an election (thesis 4.2).',
+                  'Learners, removed nodes and nodes that lack their log never start an election (thesis 4.2).',
               },
             ],
           },

@@ -1,4 +1,5 @@
 import { decide, NOTHING_DECIDED, type Progress, type RaftContext } from './context.ts';
+import { awaitedIndex, hasDiscardedMatch } from './discard.ts';
 import type {
   AppendRequest,
   AppendResponse,
@@ -13,8 +14,7 @@ import { copyProgress, createProgress } from './progress.ts';
 
 /**
  * What happens when a node has lost log entries that it had acknowledged: it was started without its data directory, or
- * with an old copy, or has discarded them for a snapshot. It may also have forgotten its votes. So it could help to elect
- * a leader that lacks committed entries.
+ * with an old copy. It may also have forgotten its votes. So it could help to elect a leader that lacks committed entries.
  *
  * The rule: such a node is *recovering*. It does not vote, and the leader does not count it. The leader appends an entry
  * when it learns of the loss. The node counts again when the other members have committed this entry, and the node has
@@ -47,9 +47,12 @@ export function endRecoveryAtBootstrap({ snapshots }: RaftContext): RaftContext[
 
 /** Whether the leader's message shows that this node has lost entries: it had acknowledged more, or other ones. */
 export function hasLostEntries(
-  { log, commitIndex }: RaftContext,
+  context: RaftContext,
   { match = 0, prevIndex, prevTerm }: AppendRequest,
 ): boolean {
+  const { log, commitIndex } = context;
+  // The node has discarded those entries, and its vote still protects them.
+  if (match < awaitedIndex(context)) return false;
   if (match > lastIndex(log)) return true;
   return commitIndex < prevIndex && prevIndex <= match && termAt(log, prevIndex) !== prevTerm;
 }
@@ -153,7 +156,8 @@ export function updateRecovery(
   const { success, index, conflict, recovering = 0 } = response;
   if (recovering !== 0) return newProgress;
   if (isRecoverySettled(recovery)) {
-    const isSuspicious = !success && conflict !== null && index <= match;
+    const isSuspicious =
+      !success && conflict !== null && index <= match && !hasDiscardedMatch(oldProgress, response);
     return isSuspicious ? withRecovery(newProgress, { incarnation: 0, since: 0 }) : newProgress;
   }
   const { incarnation, since } = recovery;

@@ -2,7 +2,7 @@ import { addAppliedBytes } from './checkpoints.ts';
 import { decide, type RaftContext } from './context.ts';
 import type { RaftEffect, SnapshotRequest } from './events.ts';
 import { followLeader } from './following.ts';
-import { emptyLog, lastIndex, termAt } from './log.ts';
+import { emptyLog, type LogBase, lastIndex, termAt } from './log.ts';
 import { clusterAt } from './membership.ts';
 import type { Checkpoint, IncomingSnapshot } from './types.ts';
 
@@ -23,26 +23,25 @@ type ContextPatch = Partial<RaftContext>;
  * Whether this node already has everything in the snapshot: it is committed, or the log has its last entry, and so
  * all entries before it (figure 13, step 6).
  */
-export function holdsSnapshot({ log, commitIndex }: RaftContext, { checkpoint }: SnapshotRequest): boolean {
-  const { index, term } = checkpoint;
+export function holdsSnapshot(context: RaftContext, { checkpoint }: SnapshotRequest): boolean {
+  return holdsEntry(context, checkpoint);
+}
+
+function holdsEntry({ log, commitIndex }: RaftContext, { index, term }: LogBase): boolean {
   return index <= commitIndex || (index <= lastIndex(log) && termAt(log, index) === term);
 }
 
 /**
  * Whether this node may discard its log and its state to make room for the snapshot, after it has handled this chunk.
- * It must then restart as a recovering node, with its term, its vote and its chunks (docs/decisions/0018-snapshots.md).
+ * It must then restart with its term, its vote and its chunks, and follow the rule of `discard.ts`.
  */
 export function mayDiscardState(context: RaftContext, event: SnapshotRequest): boolean {
   const { term, log, snapshots } = context;
   const isReceiving =
     snapshots.incoming !== null && isSameSnapshot(snapshots.incoming, event.checkpoint, term);
-  return (
-    event.mayDiscard === true &&
-    event.term === term &&
-    isReceiving &&
-    lastIndex(log) > 0 &&
-    !holdsSnapshot(context, event)
-  );
+  // After a discard for this snapshot, the log can only have the few entries of a late message.
+  const hasOldState = lastIndex(log) > 0 && snapshots.discardedFor?.index !== event.checkpoint.index;
+  return event.term === term && isReceiving && hasOldState && !holdsSnapshot(context, event);
 }
 
 /**
@@ -79,21 +78,33 @@ function isSameSnapshot(
 
 /** Handles a snapshot that this node does not need. It still shows that all entries up to its index are committed. */
 export function commitThroughSnapshot(context: RaftContext, event: SnapshotRequest): ContextPatch {
-  const { commitIndex, snapshots } = context;
-  const { incoming } = snapshots;
+  const { commitIndex } = context;
   const newCommitIndex = Math.max(commitIndex, event.checkpoint.index);
   return {
     ...followLeader(context, event),
     commitIndex: newCommitIndex,
-    snapshots: {
-      ...addAppliedBytes(context, newCommitIndex),
-      incoming: incoming !== null && incoming.index > newCommitIndex ? incoming : null,
-    },
+    snapshots: addAppliedBytes(context, newCommitIndex),
     decided: decide({
       applyFrom: newCommitIndex > commitIndex ? commitIndex + 1 : 0,
       isNewLeader: context.leader !== event.from,
     }),
   };
+}
+
+/**
+ * Whether the disk has chunks of a snapshot that will never be completed: the term of its leader is over, or the log has
+ * reached the snapshot. A node with an empty log keeps them, because they show that its cluster is not new.
+ */
+export function hasUselessChunks(context: RaftContext): boolean {
+  const { term, log, snapshots } = context;
+  const { incoming } = snapshots;
+  if (incoming === null || lastIndex(log) === 0) return false;
+  return incoming.leaderTerm < term || holdsEntry(context, incoming);
+}
+
+/** Forgets the snapshot that this node was receiving. */
+export function abandonSnapshot({ snapshots }: RaftContext): ContextPatch {
+  return { snapshots: { ...snapshots, incoming: null } };
 }
 
 /** Records the last key of the chunk. */

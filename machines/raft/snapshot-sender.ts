@@ -1,10 +1,8 @@
 import { invariant } from '../assert.ts';
-import type { PlannedChunk, Progress, RaftContext } from './context.ts';
+import type { Progress, RaftContext } from './context.ts';
 import type { RaftEffect, SnapshotResponse } from './events.ts';
-import { isJoint, isQuorum } from './membership.ts';
 import { applyMatch, copyProgress, enterState, type FollowerPlan, NO_APPENDS } from './progress.ts';
 import { pendingRound } from './reads.ts';
-import { countedMatch } from './recovery.ts';
 
 /**
  * How a leader sends a snapshot (paper figure 13). A follower that needs truncated entries receives the latest durable
@@ -131,26 +129,8 @@ export function sendChunks(context: RaftContext): readonly RaftEffect[] {
   const round = pendingRound(reads);
   return [
     ...ended.map((to) => ({ type: 'snapshot.end', to }) as const),
-    ...chunks.map((chunk): RaftEffect => {
-      const effect = { type: 'snapshot.send', ...chunk, term, round } as const;
-      return isDispensable(context, chunk) ? { ...effect, mayDiscard: true } : effect;
-    }),
+    ...chunks.map((chunk) => ({ type: 'snapshot.send', ...chunk, term, round }) as const),
   ];
-}
-
-/**
- * Whether the cluster can do without a follower until it has its snapshot: the other members respond, have the
- * checkpoint, and form a quorum. During a membership change, a later quorum could need the follower.
- */
-function isDispensable(context: RaftContext, { to, checkpoint }: PlannedChunk): boolean {
-  const { settings, membership, memberships, commitIndex, progress } = context;
-  if (isJoint(membership) || memberships.some(({ index }) => index > commitIndex)) return false;
-  const hasCheckpoint = (other: Progress) =>
-    (other.active || other.wasActive) && countedMatch(commitIndex, other) >= checkpoint.index;
-  return isQuorum(
-    membership,
-    (node) => node === settings.id || (node !== to && hasCheckpoint(progress[node]!)),
-  );
 }
 
 const NO_EFFECTS: readonly RaftEffect[] = [];

@@ -120,7 +120,7 @@ function describeState(
   line: (name: string, text: string) => void,
 ): void {
   const { format, identity, cluster, incarnation, batch, term, votedFor, recovering } = superblock;
-  const { base, last, checkpoint, counters } = superblock;
+  const { base, last, checkpoint, discardedFor, counters } = superblock;
   line('format', `${format}`);
   line('node', `${identity.node} of ${identity.cluster.join(', ')}`);
   if (cluster !== undefined) line('cluster', cluster);
@@ -130,6 +130,11 @@ function describeState(
   line('log', last === base.index ? `empty, after ${base.index}` : `${base.index + 1} to ${last}`);
   if (base.index > 0) line('log base', `${base.index} in term ${base.term}`);
   if (recovering) line('  recovering', 'the node does not vote until it has the whole log');
+  if (discardedFor !== undefined && last < discardedFor.index)
+    line(
+      '  discarded',
+      `for the snapshot at ${discardedFor.index}; the node votes as if it had that snapshot`,
+    );
   for (const { term: of, from } of terms) line(`  term ${of}`, `from ${from}`);
   if (checkpoint !== null) {
     const { voters, outgoing, learners } = checkpoint.membership;

@@ -3,6 +3,7 @@ import type { RaftMessage } from '../../machines/raft/events.ts';
 import { lastIndex } from '../../machines/raft/log.ts';
 import { isVoter } from '../../machines/raft/membership.ts';
 import { isRecovering, recoveringMembers } from '../../machines/raft/recovery.ts';
+import { formatNumber } from '../util/format.ts';
 import type { Notice } from '../wire/notice.ts';
 
 /**
@@ -13,7 +14,7 @@ export function recoveryNotice(node: string, hasRecovered: boolean, isLossCertai
   if (hasRecovered) return { kind: 'log restored', text: `${node} has recovered its log and is voting` };
   const cause = isLossCertain
     ? 'has lost log entries: its data directory is an old copy'
-    : 'is recovering: it has missed the first election, or has discarded its data for a snapshot, or its data directory was emptied or replaced';
+    : 'is recovering: it has missed the first election, or its data directory was emptied or replaced';
   return {
     kind: 'recovering',
     text:
@@ -39,6 +40,14 @@ export function recoveryHint(context: RaftContext): string {
   if (lastIndex(context.log) === 0) return '';
   const nodes = recoveringMembers(context).join(', ');
   return nodes === '' ? '' : ` (recovering, and not voting yet: ${nodes})`;
+}
+
+/** The progress of a node that applies its log again after a start. */
+export type ReplayProgress = { readonly appliedEntries: number; readonly totalEntries: number };
+
+/** Describes a replay in one line, for the log, for `/ready`, and for the requests that time out meanwhile. */
+export function describeReplay(node: string, { appliedEntries, totalEntries }: ReplayProgress): string {
+  return `${node} is replaying its log: it has applied ${formatNumber(appliedEntries)} of ${formatNumber(totalEntries)} entries`;
 }
 
 /** Builds the warning that a message was ignored because it came from another cluster. */

@@ -37,9 +37,12 @@ export const FAILURE_DETECTOR_TIMERS: ReadonlySet<string> = new Set(['election',
 /** One write. All writes between two syncs become durable together, or none of them. */
 export type DiskWrite =
   /** The writes of Raft: term, vote, log entries, truncation of the log, and snapshots from the leader. */
-  | Extract<RaftEffect, { type: 'persist' | 'compact' | 'snapshot.stage' | 'snapshot.install' }>
+  | Extract<
+      RaftEffect,
+      { type: 'persist' | 'compact' | 'snapshot.stage' | 'snapshot.install' | 'snapshot.abandon' }
+    >
   /**
-   * Removes the log and the state to make room for the snapshot that is being received, and marks the node as recovering.
+   * Removes the log and the state to make room for the snapshot that is being received, and stores that snapshot's checkpoint as `discardedFor`, unless an earlier discard has stored a later one.
    * It is the last write before a restart. An unfinished checkpoint never calls back.
    */
   | { readonly type: 'discard' }

@@ -475,7 +475,7 @@ function hasInitialMembers(node: NetworkNode): boolean {
   return node.replica.raft.snapshot.context.memberships.at(-1)?.index === 0 && !isReceivingSnapshot(node);
 }
 
-/** A node that has discarded its state knows only the initial members until its snapshot is complete. */
+/** A node that receives a snapshot belongs to a running cluster, even if its log is empty. */
 function isReceivingSnapshot(node: NetworkNode): boolean {
   return node.replica.raft.snapshot.context.snapshots.incoming !== null;
 }

@@ -129,6 +129,8 @@ export class DiskContents<V> {
         return this.#stageSnapshotChunk(draft, write);
       case 'snapshot.install':
         return this.#installSnapshot(draft, write);
+      case 'snapshot.abandon':
+        return this.#abandonSnapshot(draft);
       case 'discard':
         return this.#discardState(draft);
       case 'store':
@@ -242,8 +244,16 @@ export class DiskContents<V> {
     };
   }
 
+  #abandonSnapshot(draft: Draft<V>): void {
+    const { incoming } = this.#superblock;
+    invariant(incoming !== null, 'only a snapshot that has begun is abandoned');
+    draft.garbage.push(generationAsGarbage(incoming.generation));
+    this.#incomingTable = null;
+    this.#superblock = { ...this.#superblock, incoming: null };
+  }
+
   #discardState(draft: Draft<V>): void {
-    const { identity, incoming } = this.#superblock;
+    const { identity, incoming, discardedFor } = this.#superblock;
     invariant(incoming !== null, 'a node discards its state only for a snapshot');
     draft.dropLog();
     // Reads that have begun may still need the records, so they become garbage only at the next start.
@@ -251,7 +261,11 @@ export class DiskContents<V> {
     const empty = emptySuperblock(identity);
     this.#superblock = {
       ...this.#superblock,
-      recovering: true,
+      // A new leader may send an earlier snapshot than its predecessor.
+      discardedFor:
+        discardedFor !== undefined && discardedFor.index > incoming.checkpoint.index
+          ? discardedFor
+          : incoming.checkpoint,
       base: empty.base,
       last: empty.last,
       checkpoint: empty.checkpoint,

@@ -388,7 +388,7 @@ function readRestoredState<V>(
   incarnation: number,
 ): Restored {
   const { term, votedFor, recovering = false, cluster, base, last } = superblock;
-  const { checkpoint, incoming, store, counters } = superblock;
+  const { checkpoint, incoming, discardedFor, store, counters } = superblock;
   const isFresh = term === 0 && last === 0 && checkpoint === null && incoming === null;
   const raftState: RestoredState = {
     term,
@@ -406,6 +406,7 @@ function readRestoredState<V>(
             after: incoming.after,
             leaderTerm: incoming.leaderTerm,
           },
+    ...(discardedFor === undefined ? {} : { discardedFor }),
     ...(recovering ? { recovering } : {}),
     ...(cluster === undefined ? {} : { cluster }),
   };

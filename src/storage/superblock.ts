@@ -47,6 +47,8 @@ export type Superblock = {
   readonly votedFor: string | null;
   /** Whether the node has lost log entries, and has not received all of them again. */
   readonly recovering?: boolean;
+  /** The latest snapshot for which the node has discarded its log and its state: see `machines/raft/discard.ts`. */
+  readonly discardedFor?: Checkpoint;
   /** The identity of the cluster, once the node has learnt it: see `src/replica/cluster-identity.ts`. */
   readonly cluster?: string;
   /** The last entry before the log's first one. */

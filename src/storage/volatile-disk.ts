@@ -33,6 +33,8 @@ export class VolatileDisk implements Disk {
       this.#state = this.#incomingState;
       this.#stateBytes = this.#state.reduce((sum, [name, value]) => sum + sizeOf(name, value), 0);
       this.#incomingState = sortedMap();
+    } else if (write.type === 'snapshot.abandon') {
+      this.#incomingState = sortedMap();
     }
   }
 

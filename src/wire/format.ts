@@ -6,9 +6,9 @@ import { invariant } from '../../machines/assert.ts';
  * data directories, rows and functions in PostgreSQL, and messages between nodes. Backups and exports have versions of
  * their own. Decision 0080 explains how to change it.
  */
-export const FORMAT = 23;
+export const FORMAT = 24;
 /** The oldest format that this release reads and writes. It is at most the `FORMAT` of the previous release. */
-export const OLDEST_FORMAT = 23;
+export const OLDEST_FORMAT = 24;
 
 /** The formats that a release supports, both ends included. */
 export type FormatRange = { readonly oldest: number; readonly newest: number };

@@ -40,7 +40,8 @@ const LOG_SHAPES: { readonly [T in PeerMessage['type']]: BodyCheck } = {
     isCount(body.index) &&
     isNullOr(body.conflict, isConflict) &&
     isCount(body.round) &&
-    isOptionalCount(body.recovering),
+    isOptionalCount(body.recovering) &&
+    isOptionalCount(body.awaited),
   'prevote.request': (body) =>
     isCount(body.lastIndex) && isCount(body.lastTerm) && isOptionalCount(body.nonce),
   'prevote.response': (body) =>
@@ -58,8 +59,7 @@ const LOG_SHAPES: { readonly [T in PeerMessage['type']]: BodyCheck } = {
     isNullOr(body.after, isText) &&
     isListOf(body.items, (item) => isStateItem(item, shapes.items)) &&
     isNullOr(body.next, isText) &&
-    isCount(body.round) &&
-    (body.mayDiscard ?? true) === true,
+    isCount(body.round),
   'snapshot.response': (body) =>
     isCount(body.index) &&
     isCount(body.snapshotTerm) &&

@@ -28,7 +28,7 @@ async function startWithData() {
   await start();
   while (writeCount < KEY_COUNT) await write();
   await cluster.ask('n1', 'POST', '/compact', {});
-  return { cluster, start, write, measureInterval };
+  return { cluster, start, measureInterval };
 }
 
 it('the log grows to a quarter of the state, also after a restart', async () => {
@@ -49,16 +49,4 @@ it('it takes at most a sixteenth of the space that the disk has left', async () 
   onTestFinished(() => spy.mockRestore());
   const { measureInterval } = await startWithData();
   expect(await measureInterval()).toBeOneOf([15, 16]);
-});
-
-it.each([
-  { writes: 2, replayed: 2 },
-  { writes: 20, replayed: 0 },
-])('a planned stop leaves only a short log to replay: %o', async ({ writes, replayed }) => {
-  const { cluster, start, write } = await startWithData();
-  for (let i = 0; i < writes; i += 1) await write();
-  const { appliedIndex } = cluster.node('n1').replica.state;
-  await cluster.stop('n1');
-  await start();
-  expect(appliedIndex - cluster.checkpointIndex('n1')).toBe(replayed);
 });

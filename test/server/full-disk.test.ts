@@ -572,7 +572,7 @@ describe('a member that has no disk space for a snapshot beside its old state', 
   async function fallBehind(skip: (reason: string) => never) {
     const ids = ['n1', 'n2', 'n3'];
     const cluster = await EmbeddedCluster.plan(ids, [counter]);
-    const root = mountSmallDisk(cluster, 'n3', 48) ?? skip('this user may not mount a file system');
+    if (mountSmallDisk(cluster, 'n3', 48) === null) skip('this user may not mount a file system');
     const start = (id: string) => cluster.run(id, '--election-timeout-ms', '1500');
     const succeed = (id: string, method: string, path: string, body?: unknown) =>
       expect.poll(() => cluster.ask(id, method, path, body), PATIENCE).toMatchObject({ status: 200 });
@@ -594,7 +594,7 @@ describe('a member that has no disk space for a snapshot beside its old state', 
     // This backlog is smaller than the state, but its history would not fit on the small disk.
     await writeAll('b', 45);
     await succeed('n1', 'POST', '/compact', {});
-    return { cluster, root, start, succeed };
+    return { cluster, start, succeed };
   }
 
   it('discards that state, returns by itself, and can lead again', async ({ skip }) => {
@@ -602,7 +602,8 @@ describe('a member that has no disk space for a snapshot beside its old state', 
     await start('n3');
     await cluster.ready('n3');
     expect(cluster.log('n3').match(/n3 has no space for a snapshot beside its old data/g)).toHaveLength(1);
-    expect(cluster.log('n1') + cluster.log('n2')).toContain('n3 is recovering');
+    expect(cluster.log('n1') + cluster.log('n2')).not.toContain('n3 is recovering');
+    expect(cluster.log('n3')).not.toContain('delete data');
 
     await succeed('n3', 'POST', '/leader', { to: 'n3' });
     await cluster.stop('n1');
@@ -615,21 +616,15 @@ describe('a member that has no disk space for a snapshot beside its old state', 
     expect(cluster.node('n3').executor.isDraining).toBe(false);
   });
 
-  it.runIf(SOAK)(
-    'keeps it while the quorum needs this member, and recovers with more space',
-    async ({ skip }) => {
-      const { cluster, root, start, succeed } = await fallBehind(skip);
-      await cluster.stop('n2');
-      await expect.poll(() => cluster.node('n1').status().role, PATIENCE).not.toBe('leader');
-      await start('n3');
-      await expect.poll(() => cluster.failure('n3'), PATIENCE).toMatch(/free some space.*empty directory/);
-      await cluster.stop('n3');
-      spawnSync('mount', ['-o', 'remount,size=128m', root]);
-      await start('n3');
-      await succeed('n3', 'PUT', '/kv/a', 1);
-      expect(cluster.log('n3')).not.toContain('discards');
-    },
-  );
+  it.runIf(SOAK)('also returns while the quorum needs it', async ({ skip }) => {
+    const { cluster, start, succeed } = await fallBehind(skip);
+    await cluster.stop('n2');
+    await expect.poll(() => cluster.node('n1').status().role, PATIENCE).not.toBe('leader');
+    await start('n3');
+    await succeed('n1', 'PUT', '/kv/a', 1);
+    await cluster.ready('n3');
+    expect(cluster.log('n3')).toContain('discards');
+  });
 });
 
 it.for(['Raft', 'conflict'])(

@@ -104,6 +104,7 @@ export class MemoryNode implements ServedNode {
       isRestoring: false,
       readObstacle: null,
       isRecovering: false,
+      replay: null,
       isStalled: false,
       match: { n1: this.index },
       failure: null,

@@ -46,12 +46,36 @@ function receivingFollower() {
   return { engine, disk: opened.disk, before: readAll(opened) as object };
 }
 
-it('a discard keeps the vote and the received chunks, and marks the node as recovering', () => {
+it('a discard keeps the vote and the received chunks, and records the snapshot', () => {
   const { engine, disk, before } = receivingFollower();
   store(engine, disk, { type: 'discard' });
   const opened = open(engine);
   expect(readAll(opened)).toEqual({ ...before, entries: [], checkpoint: null });
-  expect(opened.restored.raft?.recovering).toBe(true);
+  expect(opened.restored.raft?.discardedFor).toEqual(at(9));
+  expect(opened.restored.raft?.recovering).toBeUndefined();
+});
+
+it.each([
+  { second: 7, recorded: 9 },
+  { second: 12, recorded: 12 },
+])(
+  'a second discard, for the snapshot at $second, leaves $recorded as the recorded one',
+  ({ second, recorded }) => {
+    const { engine, disk } = receivingFollower();
+    store(engine, disk, { type: 'discard' });
+    const restarted = open(engine).disk;
+    store(engine, restarted, chunk(second, 0, 5));
+    store(engine, restarted, { type: 'discard' });
+    expect(open(engine).restored.raft?.discardedFor).toEqual(at(recorded));
+  },
+);
+
+it('an abandoned snapshot leaves no records, and the old state stays', () => {
+  const { engine, disk, before } = receivingFollower();
+  const recordCount = engine.records.size;
+  store(engine, disk, { type: 'snapshot.abandon' });
+  expect(engine.records.size).toBe(recordCount - 5);
+  expect(readAll(open(engine))).toEqual({ ...before, incoming: null });
 });
 
 it('a discard whose commit fails changes nothing, and can be repeated after a restart', () => {
@@ -65,7 +89,7 @@ it('a discard whose commit fails changes nothing, and can be repeated after a re
 
   const opened = open(engine);
   expect(readAll(opened)).toEqual(before);
-  expect(opened.restored.raft?.recovering).toBeFalsy();
+  expect(opened.restored.raft?.discardedFor).toBeUndefined();
   store(engine, opened.disk, { type: 'discard' });
   expect(readAll(open(engine))).toMatchObject({ entries: [], checkpoint: null });
 });

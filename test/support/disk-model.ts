@@ -69,6 +69,9 @@ export function applyWrite(model: DiskModel, write: DiskWrite): void {
       model.base = { index: write.checkpoint.index, term: write.checkpoint.term };
       model.entries = [];
       return;
+    case 'snapshot.abandon':
+      model.incoming = null;
+      return;
     case 'store':
       for (const [id, text] of write.changes) {
         if (text === null) model.items.delete(id);

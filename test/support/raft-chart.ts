@@ -154,6 +154,9 @@ export class RaftChart {
         this.disk = { ...this.disk, base, entries: [], checkpoint, incoming: null };
         return;
       }
+      case 'snapshot.abandon':
+        this.disk = { ...this.disk, incoming: null };
+        return;
       case 'state.restore':
         this.appliedIndex = effect.checkpoint.index;
         return;

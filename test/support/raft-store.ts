@@ -40,6 +40,9 @@ export class RaftStore {
         this.durable = this.staged;
         this.staged = null;
         return;
+      case 'snapshot.abandon':
+        this.staged = null;
+        return;
       case 'state.restore':
         this.values = new Map(this.durable?.items);
         return;

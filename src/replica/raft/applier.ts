@@ -32,6 +32,8 @@ const MAX_UNSAVED = {
  * and responses can need most of it.
  */
 const BASE_HEAP_BYTES = 256 * 1024 * 1024;
+/** A log below this share of a small state's interval between checkpoints is short: its replay takes at most 0.25 s. */
+const SHORT_LOG_SHARE = 1 / 10;
 /** Entries wait for a checkpoint when the changes take this many times their share of the heap. */
 const HEAP_OVERDRAFT = 2;
 /** The share of the heap that a snapshot may pin while a follower receives it. */
@@ -66,7 +68,7 @@ export class Applier {
   readonly #heapBytes: number;
   /** The cost of the entries since the latest checkpoint, beyond the one unit per entry that Raft counts. */
   #extraCost = 0;
-  /** The index at which `#extraCost` last triggered a checkpoint. */
+  /** The index up to which a restart would repeat much work, unless a checkpoint has reached it. */
   #costlyWorkIndex = 0;
 
   constructor(deps: ApplierDependencies, options: ReplicaOptions) {
@@ -93,19 +95,18 @@ export class Applier {
     );
   }
 
-  /** True until a checkpoint contains the latest costly work, unless none can begin for lack of a leader. */
+  /** True until a checkpoint contains the latest costly work. */
   get hasUnsavedWork(): boolean {
-    const { leader, snapshots } = this.#deps.raftContext();
-    if (leader === null && snapshots.checkpointing === null) return false;
-    return (snapshots.checkpoint?.index ?? 0) < this.#costlyWorkIndex;
+    return (this.#deps.raftContext().snapshots.checkpoint?.index ?? 0) < this.#costlyWorkIndex;
   }
 
-  /** Counts the log since the latest checkpoint as costly work, if it is longer than that of a small state can be. */
+  /** Requests a checkpoint of all committed entries, unless their replay would be short, or the disk has no space for it. */
   saveLongLog(): void {
-    const { settings, snapshots } = this.#deps.raftContext();
-    const { appliedIndex } = this.#deps.state;
-    if (countIntervals(settings, snapshots, appliedIndex) < 1) return;
-    this.#costlyWorkIndex = Math.max(this.#costlyWorkIndex, snapshots.checkpointing?.index ?? appliedIndex);
+    const { settings, snapshots, commitIndex } = this.#deps.raftContext();
+    const costShare = this.#extraCost / (COST_PER_ENTRY * settings.checkpointEntries);
+    const isShort = Math.max(countIntervals(settings, snapshots, commitIndex), costShare) < SHORT_LOG_SHARE;
+    if (isShort || commitIndex === snapshots.checkpoint?.index || !this.#hasSpaceForCheckpoint()) return;
+    this.#costlyWorkIndex = commitIndex;
     if (snapshots.checkpointing === null) this.requestCheckpoint();
   }
 
@@ -234,5 +235,6 @@ export class Applier {
       stateBytes,
       ...(this.#deps.ports.disk.readEntry && this.#measureFreeSpace()),
     });
+    if (index < this.#costlyWorkIndex) this.requestCheckpoint();
   }
 }

@@ -5,6 +5,7 @@ export type { OperationKind } from '../../../machines/requests/events.ts';
 export type { Sliced } from '../../util/sliced.ts';
 export type { StateMachineShapes } from '../../wire/state-machine-shapes.ts';
 export { Member } from '../member.ts';
+export { describeReplay, type ReplayProgress } from '../notices.ts';
 export type { SnapshotProgress } from './applied-state.ts';
 export { applyRecovery, type RecoveryOperation } from './disaster-recovery.ts';
 export { RaftReplica } from './raft-replica.ts';

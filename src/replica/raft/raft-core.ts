@@ -141,7 +141,7 @@ export class RaftCore {
 }
 
 /** The types of the Raft effects that write to disk. */
-type DiskWriteType = 'persist' | 'compact' | 'snapshot.stage' | 'snapshot.install';
+type DiskWriteType = 'persist' | 'compact' | 'snapshot.stage' | 'snapshot.install' | 'snapshot.abandon';
 /**
  * The effects that `EffectRouter` passes on: every Raft effect except disk writes, and the `log.durable` event, which
  * tells Raft how much of its log is on disk.
@@ -224,6 +224,7 @@ export class EffectRouter {
         this.#logSync = this.#snapshotSync;
         return;
       case 'compact':
+      case 'snapshot.abandon':
         this.#effectQueue.write(effect);
         return;
       case 'timer.set':

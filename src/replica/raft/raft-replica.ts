@@ -11,7 +11,13 @@ import type { Result } from '../../../machines/requests/events.ts';
 import { createInbox, emit } from '../../runtime/chart-actor.ts';
 import type { DiskFailure, Ports } from '../../runtime/ports.ts';
 import { runToEnd } from '../../util/sliced.ts';
-import { logLossNotices, recoveryHint, recoveryNotice } from '../notices.ts';
+import {
+  describeReplay,
+  logLossNotices,
+  type ReplayProgress,
+  recoveryHint,
+  recoveryNotice,
+} from '../notices.ts';
 import type { NodeStreams, ReplicaOptions } from '../replica.ts';
 import { connectRaft } from '../wiring.ts';
 import type { SnapshotProgress } from './applied-state.ts';
@@ -183,8 +189,8 @@ export class RaftReplica<Machine extends StateMachine = StateMachine> {
     return !this.#applier.queue.isIdle && !this.#applier.queue.isBlocked;
   }
 
-  /** Requests a checkpoint if the next start would otherwise replay a long log. See `hasUnsavedWork`. */
-  prepareRestart(): void {
+  /** Takes a checkpoint if the next start would otherwise replay a long log. See `hasUnsavedWork`. */
+  saveLongLog(): void {
     if (this.#isStopped) return;
     this.#applier.saveLongLog();
     this.endTurn();
@@ -193,6 +199,20 @@ export class RaftReplica<Machine extends StateMachine = StateMachine> {
   /** True while a restart would repeat much work, such as a large deletion. A checkpoint has then been requested. */
   get hasUnsavedWork(): boolean {
     return !this.#isStopped && this.#applier.hasUnsavedWork;
+  }
+
+  /**
+   * How many of the entries that this node found on its disk after its checkpoint it has applied again. Null unless it is
+   * applying them now; they must be known to be committed first.
+   */
+  get replay(): ReplayProgress | null {
+    const { restored } = this.#raftInput;
+    if (this.#isStopped || restored === undefined) return null;
+    const from = restored.checkpoint?.index ?? 0;
+    const through = restored.base.index + restored.entries.length;
+    const { appliedIndex } = this.state;
+    if (appliedIndex >= Math.min(through, this.raft.snapshot.context.commitIndex)) return null;
+    return { appliedEntries: appliedIndex - from, totalEntries: through - from };
   }
 
   /** The size of the entries that were applied since the latest checkpoint began. */
@@ -240,7 +260,7 @@ export class RaftReplica<Machine extends StateMachine = StateMachine> {
   #makeRoomFor(chunk: SnapshotRequest): void {
     if (this.#isStopped || !mayDiscardState(this.raft.snapshot.context, chunk) || !this.#isDiskFull()) return;
     this.#hasDiscardedState = true;
-    const text = `${this.#nodeId} has no space for a snapshot beside its old data, so it discards that data and restarts`;
+    const text = `${this.#nodeId} has no space for a snapshot beside its old data, so it discards that data and restarts. It keeps its vote, and returns by itself`;
     this.#raftCore.fail({ kind: 'full', text });
     this.#ports.disk.write({ type: 'discard' });
     // After a failure the disk is unchanged, and the next start reports that or tries again.
@@ -264,7 +284,7 @@ export class RaftReplica<Machine extends StateMachine = StateMachine> {
     return lastIndex(this.raft.snapshot.context.log) > previousLastIndex;
   }
 
-  /** Requests a checkpoint. A leader starts it at once, and a follower at the leader's next message. */
+  /** Requests a checkpoint. It starts at once, unless another one is being written. */
   requestCheckpoint(): void {
     this.#applier.requestCheckpoint();
     this.endTurn();
@@ -362,9 +382,12 @@ export class RaftReplica<Machine extends StateMachine = StateMachine> {
 
   #checkRequests(): void {
     if (this.#isStopped) return;
+    const { replay } = this;
     this.requests.checkDeadlines(
       this.#nowMs(),
-      recoveryHint(this.raft.snapshot.context),
+      replay === null
+        ? recoveryHint(this.raft.snapshot.context)
+        : ` (${describeReplay(this.#nodeId, replay)})`,
       this.#applier.appliedState.currentEntry,
     );
     this.endTurn();

@@ -53,6 +53,8 @@ export async function recoverCluster({ directories, acceptsLoss }: RecoverOption
   const best = survivors.reduce((one, other) => (isLonger(other, one) ? other : one));
   refuseMixture(survivors);
   refuseMajority(survivors, best);
+  if (best.last === 0)
+    throw new UsageError(`${best.directory}: its log is empty`, 'add the directories of other nodes');
   process.stdout.write(comparison(survivors, best));
   if (!acceptsLoss) {
     const command = commandLine('admin', ['recover', ...directories, FLAG]);
@@ -77,19 +79,22 @@ async function survivorIn(directory: string): Promise<Survivor> {
     );
   }
   const { identity, last, base } = superblock;
-  if (last === 0) throw unusable('its log is empty', 'leave it out, and use the directories of other nodes');
+  // A node that has discarded its log for a snapshot has no data to offer, but it still has its vote.
+  if (last === 0 && superblock.discardedFor === undefined)
+    throw unusable('its log is empty', 'leave it out, and use the directories of other nodes');
   return {
     directory,
     name: identity.node,
     superblock,
     last,
     lastTerm: terms.at(-1)?.term ?? base.term,
-    members: members ?? membershipOf(identity.cluster),
+    members: members ?? superblock.discardedFor?.membership ?? membershipOf(identity.cluster),
   };
 }
 
 /** Compares logs as elections do (paper section 5.4.1). A log with gaps never counts as the longer one. */
 function isLonger(one: Survivor, other: Survivor): boolean {
+  if (one.last === 0 || other.last === 0) return other.last < one.last;
   const [isWhole, isOtherWhole] = [!one.superblock.recovering, !other.superblock.recovering];
   if (isWhole !== isOtherWhole) return isWhole;
   return one.lastTerm > other.lastTerm || (one.lastTerm === other.lastTerm && one.last > other.last);
@@ -106,9 +111,9 @@ function refuseMixture(survivors: readonly Survivor[]): void {
   );
 }
 
-function refuseMajority(survivors: readonly Survivor[], { members }: Survivor): void {
+function refuseMajority(survivors: readonly Survivor[], { members, last }: Survivor): void {
   const whole = survivors.filter(({ superblock }) => !superblock.recovering).map(({ name }) => name);
-  if (!isQuorum(members, (node) => whole.includes(node))) return;
+  if (last === 0 || !isQuorum(members, (node) => whole.includes(node))) return;
   throw new UsageError(
     `${inWords(whole, 'and')} ${whole.length === 1 ? 'is' : 'are'} a majority of the voters ${votersOf(members).join(', ')}`,
     'start these nodes; the others can start with empty directories, and no write is lost',

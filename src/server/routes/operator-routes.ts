@@ -6,7 +6,7 @@ import { ADMIN_OPERATIONS, parseWithSchema } from '../../wire/messages.ts';
 import { isFields } from '../../wire/values.ts';
 import { parseBody } from '../actors/model/bodies.ts';
 import { addResource, type RouteContext } from '../http/route-context.ts';
-import { checkReadiness } from '../stores/raft/readiness.ts';
+import { checkReadiness, findReplay } from '../stores/raft/readiness.ts';
 import type { ServedNode } from '../stores/raft/served-node.ts';
 import { malformed, operationFailed, unavailable } from '../util/http-error.ts';
 
@@ -35,7 +35,7 @@ export function addOperatorRoutes(routes: RouteContext, node: ServedNode): void 
       GET: async ({ query }) => {
         const status = checkHealth();
         if (closing.aborted) throw unavailable('this node is shutting down');
-        const problem = node.executor.problem ?? node.actors.obstacle;
+        const problem = node.executor.problem ?? findReplay(node) ?? node.actors.obstacle;
         if (problem !== null) throw unavailable(problem);
         if (status.leader === null) throw unavailable('this node knows no leader');
         // A client asks about its slow attempts. A read would wait behind them, and make it repeat them.

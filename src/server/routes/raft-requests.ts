@@ -6,7 +6,7 @@ import type { StoreResponse } from '../actors/actor-service.ts';
 import { parseDeadline } from '../http/deadlines.ts';
 import { parseIdempotencyHeaders, scopeNumberedKey } from '../http/headers.ts';
 import { ENVELOPE_BYTES, failure, withConditions } from '../http/route-helpers.ts';
-import { describeStall } from '../stores/raft/health.ts';
+import { describeStall } from '../stores/raft/advice.ts';
 import type { NodeStatus, ServedNode } from '../stores/raft/served-node.ts';
 import { RESTORING_ERROR } from '../stores/raft/state/backup.ts';
 import { tokenRefused, unavailable } from '../util/http-error.ts';

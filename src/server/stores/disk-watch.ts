@@ -17,11 +17,19 @@ export class DiskWatch {
   readonly #id: string;
   readonly #space: DirectorySpace;
   readonly #notify: (notice: Notice) => void;
+  readonly #describeFull: (use: DiskUse) => string;
   #unmeasuredBytes = 0;
   #ticks = 0;
   #isLoggedAsFull = false;
 
-  constructor(id: string, space: DirectorySpace, notify: (notice: Notice) => void) {
+  /** @param describeFull returns the warning for a disk that has become full */
+  constructor(
+    id: string,
+    space: DirectorySpace,
+    notify: (notice: Notice) => void,
+    describeFull = (use: DiskUse) => describeFullDisk(id, use),
+  ) {
+    this.#describeFull = describeFull;
     this.#id = id;
     this.#space = space;
     this.#notify = notify;
@@ -57,7 +65,7 @@ export class DiskWatch {
     const { isFull, headroomBytes } = this.#diskUse;
     if (isFull === this.#isLoggedAsFull) return;
     this.#isLoggedAsFull = isFull;
-    if (isFull) this.#notify({ kind: 'disk full', text: describeFullDisk(this.#id, this.#diskUse) });
+    if (isFull) this.#notify({ kind: 'disk full', text: this.#describeFull(this.#diskUse) });
     else
       this.#notify({
         kind: 'disk free',

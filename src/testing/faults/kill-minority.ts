@@ -11,18 +11,18 @@ type Moment = {
 
 const MOMENTS: readonly Moment[] = [
   { text: 'after a discard', chance: 0.2, isAt: ({ lacksDiscardedState }) => lacksDiscardedState === true },
-  { text: 'during a leadership transfer', chance: 0.2, isAt: ({ raft }) => raft?.context.transferee != null },
+  { text: 'during a leadership transfer', chance: 0.1, isAt: ({ raft }) => raft?.context.transferee != null },
   {
     text: 'during a membership change',
-    chance: 0.03,
+    chance: 0.05,
     isAt: ({ leads, raft }) => leads && isJoint(raft!.context.membership),
   },
   {
     text: 'during a snapshot transfer',
-    chance: 0.01,
+    chance: 0.05,
     isAt: ({ raft }) => Object.values(raft?.context.progress ?? {}).some(({ snapshot }) => snapshot !== null),
   },
-  { text: 'at a random moment', chance: 0.001, isAt: () => true },
+  { text: 'at a random moment', chance: 0.0007, isAt: () => true },
 ];
 
 /**
@@ -50,7 +50,9 @@ export const killMinority: Fault<null> = {
     const first = draw(prng.chance(0.5));
     // A node that has discarded its state stays, because the remaining majority should need it.
     const candidates = [first, ...prng.shuffled(nodes.filter((node) => node !== first))];
-    const victims = candidates.filter((node) => node !== null && !node.lacksDiscardedState && crashForGood!(node));
+    const victims = candidates.filter(
+      (node) => node !== null && !node.lacksDiscardedState && crashForGood!(node),
+    );
     if (victims.length === 0) return null;
     return { nodes: victims.map((node) => node!.name), text: `down for good, ${moment.text}` };
   },

@@ -39,7 +39,9 @@ export function takingCheckpoints({ restored, voters }: RaftInput): (seen: Seen)
         [bytes, stateBytes, isRequested] = [0, 0, false];
       }
     }
-    const isTime = event.type === 'turn.ended' ? isLeader(from) : isAccepted(before.context, event);
+    const isTime =
+      event.type === 'checkpoint.requested' ||
+      (event.type === 'turn.ended' ? isLeader(from) : isAccepted(before.context, event));
     // A leader takes it at the end of its turn, before it applies the entries that this turn commits.
     const isTurn = event.type === 'turn.ended';
     const then = isTurn ? before.context : context;

@@ -53,6 +53,10 @@ export class ReferenceDisk {
         this.staged = { ...source, after: effect.next };
         return;
       }
+      case 'snapshot.abandon':
+        assert.notEqual(this.staged, null);
+        this.staged = null;
+        return;
       case 'snapshot.install': {
         const { index, term } = effect.checkpoint;
         assert.deepEqual(

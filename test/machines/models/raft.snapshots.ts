@@ -56,12 +56,16 @@ export function answerToChunk(context: RaftContext, event: SnapshotRequest, term
  * Figure 13, 2 to 8: chunks are stored until the last one arrives. Then the snapshot replaces the log and the
  * state.
  */
-function receivesSnapshots({ before, event, after, effects }: Seen): void {
-  const types = ['snapshot.stage', 'snapshot.install', 'state.restore'];
+function receivesSnapshots({ before, event, after, effects, from }: Seen): void {
+  const types = ['snapshot.stage', 'snapshot.install', 'snapshot.abandon', 'state.restore'];
   const done = effects.filter(({ type }) => types.includes(type));
   if (event.type !== 'snapshot.request') {
-    assert.deepEqual(done, []);
-    return assert.equal(after.context.snapshots.incoming, before.context.snapshots.incoming);
+    const abandons = event.type === 'turn.ended' && !from.startsWith('leader') && isUseless(before.context);
+    assert.deepEqual(done, abandons ? [{ type: 'snapshot.abandon' }] : []);
+    return assert.equal(
+      after.context.snapshots.incoming,
+      abandons ? null : before.context.snapshots.incoming,
+    );
   }
   const { checkpoint, after: key, items, next } = event;
   const receipt = receiptOf(before.context, event);
@@ -71,7 +75,7 @@ function receivesSnapshots({ before, event, after, effects }: Seen): void {
     expected.push({ type: 'snapshot.install', checkpoint }, { type: 'state.restore', checkpoint });
   }
   assert.deepEqual(done, expected);
-  const { snapshots, log, commitIndex, membership, memberships } = after.context;
+  const { snapshots, log, membership, memberships } = after.context;
   const { incoming } = snapshots;
   const { index, term } = checkpoint;
   if (receipt.kept && receipt.done) {
@@ -84,8 +88,15 @@ function receivesSnapshots({ before, event, after, effects }: Seen): void {
   if (receipt.kept) {
     return assert.deepEqual(incoming, { index, term, after: next, leaderTerm: after.context.term });
   }
-  const was = before.context.snapshots.incoming;
-  assert.deepEqual(incoming, receipt.done && was !== null && was.index <= commitIndex ? null : was);
+  assert.equal(incoming, before.context.snapshots.incoming);
+}
+
+/** Decision 0018: a node with a log drops the chunks of an earlier term, and those of a snapshot that it does not need. */
+function isUseless(context: RaftContext): boolean {
+  const { incoming } = context.snapshots;
+  if (incoming === null || context.log.length === 0) return false;
+  const { index, term, leaderTerm } = incoming;
+  return leaderTerm !== context.term || index <= context.commitIndex || termOf(context, index) === term;
 }
 
 /** Section 7: a follower that needs truncated entries gets the leader's checkpoint, one chunk at a time. */
@@ -108,9 +119,7 @@ function sendsSnapshots({ before, event, after, effects, from, to: part }: Seen)
     const offer = isCurrent ? snapshot.checkpoint : checkpoint;
     assert.ok(offer !== null && offer.index >= log.base.index, 'a checkpoint contains the truncated entries');
     const key = isCurrent ? snapshot.after : null;
-    const send = { type: 'snapshot.send', to, term, round, checkpoint: offer, after: key } as const;
-    const context = { ...(isLast ? before : after).context, commitIndex: before.context.commitIndex };
-    expected.push(canSpare(context, to, offer.index) ? { ...send, mayDiscard: true } : send);
+    expected.push({ type: 'snapshot.send', to, term, round, checkpoint: offer, after: key });
     if (isLast) continue;
     const is = after.context.progress[to];
     assert.deepEqual(
@@ -119,20 +128,6 @@ function sendsSnapshots({ before, event, after, effects, from, to: part }: Seen)
     );
   }
   assert.deepEqual(chunks, expected);
-}
-
-/** Decision 0018: no membership change is open, and a majority without the follower responds and has the checkpoint. */
-function canSpare(context: RaftContext, follower: string, index: number): boolean {
-  const { settings, membership, memberships, commitIndex, progress } = context;
-  if (membership.outgoing.length > 0 || memberships.at(-1)!.index > commitIndex) return false;
-  const holders = membership.voters.filter((node) => {
-    const known = progress[node];
-    return (
-      node === settings.id ||
-      (node !== follower && known!.match >= index && (known!.active || known!.wasActive))
-    );
-  });
-  return 2 * holders.length > membership.voters.length;
 }
 
 /**

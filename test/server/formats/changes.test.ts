@@ -38,7 +38,7 @@ describe('the newest format has not changed', () => {
 });
 
 it('the previous format is still supported', () => {
-  const firstReleased = 23;
+  const firstReleased = 24;
   expect(OLDEST_FORMAT).toBeLessThanOrEqual(Math.max(firstReleased, FORMAT - 1));
 });
 

@@ -19,7 +19,7 @@ function fillDisks(): void {
   onTestFinished(() => void Object.assign(HealthMonitor.prototype, { measureDisk }));
 }
 
-// After its discard, n1 knows only itself as a member, and n3 knows no member.
+// The initial members of n1 are only n1 itself, and n3 has none.
 it.for(['n1', 'n3'])('%s of a grown cluster returns after a discard, and frees its old state', async (id) => {
   const cluster = await EmbeddedCluster.plan(['n1']);
   cluster.settings = { trailingEntries: 0, retainedBytes: 0, backlogShare: 0, maxMessageBytes: 20_000 };

@@ -14,7 +14,7 @@ it('advises removing a member only after it has been silent for five seconds', (
     membership: { voters: ['n1', 'n2'], outgoing: [], learners: [] },
     peers: ['n2'],
     log: emptyLog(),
-    snapshots: { recovering: 0 },
+    snapshots: { recovering: 0, incoming: null },
   };
   const replica = { raft: { snapshot: { context } }, state: { appliedIndex: 0 } };
   let nowMs = 60_000;

@@ -105,6 +105,7 @@ it('a follower still reports its progress after its election timeout has expired
     hasLog: true,
     isStalled: false,
     isRecovering: false,
+    replay: null,
     disk: null,
     followers: [follower],
   };

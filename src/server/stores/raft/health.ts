@@ -5,10 +5,18 @@ import { isQuorum, isVoter, reachedByQuorum } from '../../../../machines/raft/me
 import { isRecovering } from '../../../../machines/raft/recovery.ts';
 import type { Line } from '../../../host/lines.ts';
 import { packageVersion } from '../../../host/package.ts';
+import { describeReplay } from '../../../replica/raft/index.ts';
 import { type DiskUse, spaceForDeletions } from '../../../storage/files/disk-space.ts';
 import type { Notice } from '../../../wire/notice.ts';
 import type { PeerTransport } from '../../transport/peer-transport.ts';
-import { type DiskWatch, describeFullDisk } from '../disk-watch.ts';
+import type { DiskWatch } from '../disk-watch.ts';
+import {
+  describeLackOfSpace,
+  describeMemberDisk,
+  describeMissingLeader,
+  describeSilence,
+  describeStall,
+} from './advice.ts';
 import { type CatchUp, describeCatchUp, LagMeter } from './catch-up.ts';
 import { limitDeletions } from './compaction.ts';
 import type { MemberDisk } from './growth-gate.ts';
@@ -60,7 +68,9 @@ const REPORT = v.object({
   version: v.string(),
   etcdUrl: v.optional(v.string()),
   appliedIndex: count,
+  /** Whether the member has log entries or a part of a snapshot. */
   hasLog: v.boolean(),
+  isReceivingSnapshot: v.boolean(),
   isRecovering: v.boolean(),
   isStalled: v.boolean(),
   lacksRoomForDeletions: v.optional(v.boolean()),
@@ -114,6 +124,9 @@ const DELETION_MARGIN = 8;
 /** What a node that can take no checkpoint holds at most, in multiples of its heap limit. */
 const MAX_UNSAVED = { deletions: 2, log: 1 / 32 } as const;
 
+/** When a catch-up was logged, whether the line said "too slow", and the index that the follower had applied. */
+type LoggedCatchUp = { readonly atMs: number; readonly isTooSlow: boolean; readonly appliedIndex: number };
+
 export type HealthDependencies = {
   readonly id: string;
   readonly replica: ServedReplica;
@@ -136,8 +149,8 @@ export class HealthMonitor {
   readonly #startedMs: number;
   readonly #meter = new LagMeter();
   readonly #reports = new Map<string, { readonly report: Report; readonly heardMs: number }>();
-  /** The followers whose catch-up has been logged, with the time of the last line and whether it said "too slow". */
-  readonly #logged = new Map<string, { readonly atMs: number; readonly isTooSlow: boolean }>();
+  /** The latest line that was logged for each follower that is catching up. */
+  readonly #logged = new Map<string, LoggedCatchUp>();
   readonly #version = packageVersion();
   #etcdUrl: string | undefined;
   #followers: Report['followers'] = [];
@@ -153,6 +166,7 @@ export class HealthMonitor {
     readonly result: MemberDisk | null;
   } | null = null;
   #hasLoggedLackOfSpace = false;
+  #hasLoggedReplay = false;
   #reportedHeadroomBytes = 0;
 
   constructor(deps: HealthDependencies) {
@@ -180,6 +194,7 @@ export class HealthMonitor {
     this.#limitingDisk = null;
     this.#logLackOfSpace();
     this.sendReport();
+    this.#logReplay();
     this.#logCatchUps();
   }
 
@@ -364,7 +379,7 @@ export class HealthMonitor {
     return this.#reportOf(node)?.audit;
   }
 
-  /** Reports whether a member has any log entries. Returns null if it has sent no recent health report. */
+  /** Reports whether a member has log entries or a part of a snapshot. Returns null if it has sent no recent health report. */
   hasLog(node: string): boolean | null {
     return this.#reportOf(node)?.hasLog ?? null;
   }
@@ -391,14 +406,11 @@ export class HealthMonitor {
 
   describe(): ClusterHealth {
     const { id, replica } = this.#deps;
-    const { leader, term, log } = replica.raft.snapshot.context;
+    const { leader, term, membership } = replica.raft.snapshot.context;
     const members = this.#members();
     const warnings = members.flatMap((member) => this.#warningsOf(member));
-    if (leader === null) {
-      const hint =
-        lastIndex(log) === 0 ? '. A new cluster with --manual-init needs "actorum admin init"' : '';
-      warnings.unshift(`${id} has no leader; make sure that a majority of the voters is running${hint}`);
-    }
+    if (leader === null)
+      warnings.unshift(describeMissingLeader(id, membership, (member) => this.#reportOf(member)));
     return { node: id, leader, term, members, warnings };
   }
 
@@ -430,13 +442,13 @@ export class HealthMonitor {
     if (!isReachable) return [this.#describeSilence(id)];
     const warnings: string[] = [];
     if (this.#reportOf(id)?.lacksRoomForDeletions) warnings.push(describeLackOfSpace(id));
-    if (disk?.isFull) warnings.push(describeFullDisk(id, disk));
+    if (disk?.isFull) warnings.push(describeMemberDisk(id, disk, this.#reportOf(id)!.isReceivingSnapshot));
     if (catchUp !== null) warnings.push(describeCatchUp(id, lagEntries ?? 0, catchUp));
     if (this.#reportOf(id)?.isStalled && !catchUp?.snapshot) warnings.push(describeStall(id));
     if (this.#reportOf(id)?.isRecovering) warnings.push(`${id} does not vote until it has the whole log`);
     if (differs(this.scrubOf(id), this.#deps.scrubber.latest))
       warnings.push(
-        `${id} and ${this.#deps.id} have different data; back up both, and restart the wrong one with an empty directory`,
+        `${id} and ${this.#deps.id} have different data; back up both. If the other members form a majority, restart the wrong one with an empty directory`,
       );
     if (version !== this.#version)
       warnings.push(`${id} runs version ${version}, and ${this.#deps.id} runs ${this.#version}`);
@@ -446,7 +458,7 @@ export class HealthMonitor {
   #describeSilence(id: string): string {
     return this.#deps.nowMs() - this.#startedMs < STALE_MS
       ? `${this.#deps.id} has just started, and has no report from ${id} yet`
-      : `${id} is not responding; start it, or remove it from the cluster`;
+      : describeSilence(id, this.#deps.replica.raft.snapshot.context.leader !== null);
   }
 
   #reportOf(node: string): Report | null {
@@ -457,11 +469,13 @@ export class HealthMonitor {
 
   #ownReport(): Report {
     const { raft, state } = this.#deps.replica;
+    const { log, snapshots } = raft.snapshot.context;
     return {
       version: this.#version,
       etcdUrl: this.#etcdUrl,
       appliedIndex: state.appliedIndex,
-      hasLog: lastIndex(raft.snapshot.context.log) > 0,
+      hasLog: lastIndex(log) > 0 || snapshots.incoming !== null,
+      isReceivingSnapshot: snapshots.incoming !== null,
       isRecovering: isRecovering(raft.snapshot.context),
       isStalled: this.isStalled,
       lacksRoomForDeletions: this.lacksSpaceForDeletions,
@@ -482,38 +496,39 @@ export class HealthMonitor {
       if (isConnected && peers.includes(id)) transport.send(id, text);
   }
 
+  /** Logs the progress of this node's replay at each tick, and then its end. A short replay logs nothing. */
+  #logReplay(): void {
+    const { id, replica, notify } = this.#deps;
+    const { replay } = replica;
+    if (replay !== null) notify({ kind: 'catching up', text: describeReplay(id, replay) });
+    else if (this.#hasLoggedReplay) notify({ kind: 'catching up', text: `${id} has replayed its log` });
+    this.#hasLoggedReplay = replay !== null;
+  }
+
   /** Logs the progress of lagging followers. The leader logs all of them, and a follower only itself. */
   #logCatchUps(): void {
     const { id: self, replica, notify } = this.#deps;
     const leads = replica.raft.snapshot.context.leader === self;
     const nowMs = this.#deps.nowMs();
-    for (const { id, isReachable, lagEntries, catchUp } of this.#members()) {
-      if (lagEntries === null || !isReachable || !(leads || id === self)) continue;
+    for (const { id, appliedIndex, lagEntries, catchUp } of this.#members()) {
+      if (lagEntries === null || appliedIndex === null || !(leads || id === self)) continue;
       const logged = this.#logged.get(id);
       if (catchUp === null) {
-        if (this.#logged.delete(id)) notify({ kind: 'catching up', text: `${id} has caught up` });
+        // The leader also reports no catch-up for a follower that it does not hear.
+        const hasAdvanced = logged !== undefined && appliedIndex > logged.appliedIndex;
+        if (hasAdvanced && this.#logged.delete(id))
+          notify({ kind: 'catching up', text: `${id} has caught up` });
         continue;
       }
       const { isTooSlow } = catchUp;
       if (logged?.isTooSlow === isTooSlow && nowMs - logged.atMs < PROGRESS_MS) continue;
-      this.#logged.set(id, { atMs: nowMs, isTooSlow });
+      this.#logged.set(id, { atMs: nowMs, isTooSlow, appliedIndex });
       const text = describeCatchUp(id, lagEntries, catchUp);
       notify({ kind: isTooSlow ? 'slow follower' : 'catching up', text });
     }
   }
 }
 
-export function describeStall(node: string): string {
-  return `${node} applies no committed entries, so it serves no streams; unless it is receiving a snapshot, check its disk`;
-}
-
 function isReport({ text }: Line): boolean {
   return text.startsWith(MESSAGE_START);
-}
-
-function describeLackOfSpace(id: string, consequence = 'so it takes no checkpoints'): string {
-  return (
-    `the disk of ${id} has no space to record earlier deletions, ${consequence}; ` +
-    `give ${id} more space or, if the other members form a majority, compact them and restart ${id} with an empty directory`
-  );
 }

@@ -30,10 +30,12 @@ import { DiskWatch } from '../disk-watch.ts';
 import { PeerWire } from '../peer-wire.ts';
 import { ProgressRelay } from '../progress-relay.ts';
 import { timed } from '../timed-disk.ts';
+import { describeMemberDisk } from './advice.ts';
 import { Bootstrap } from './bootstrap.ts';
 import { type Compaction, Compactor } from './compaction.ts';
 import { canGrow, GrowthGate } from './growth-gate.ts';
 import { type ClusterHealth, HealthMonitor, REPORT_MS } from './health.ts';
+import { IdleCheckpoints } from './idle-checkpoints.ts';
 import { CLIENT, ClusterNode, type ClusterNodeOptions, type ClusterPorts } from './node.ts';
 import { checkReadiness, describeRemoval, findStreamObstacle } from './readiness.ts';
 import { isOutvoted, Scrubber } from './scrubber.ts';
@@ -116,6 +118,8 @@ export class NetworkNode extends ClusterNode implements ServedNode {
   readonly #scrubber: Scrubber;
   readonly #bootstrap: Bootstrap;
   readonly #compactor: Compactor | null;
+  readonly #idleCheckpoints: IdleCheckpoints | null;
+  readonly #nowMs: () => number;
   /** The pending calls to `reaches`. Each is resolved once its log index has been applied. */
   readonly #waiting = new Set<{ readonly index: number; readonly resolve: (reached: boolean) => void }>();
   #isFreeingHistory = false;
@@ -182,7 +186,8 @@ export class NetworkNode extends ClusterNode implements ServedNode {
     this.measurements = measurements.asObservable();
     this.applied = streams.applied.asObservable();
     const notify = (notice: Notice) => emit(streams.notices, notice);
-    const disk = space && new DiskWatch(id, space, notify);
+    const describeFull = (use: DiskUse) => describeMemberDisk(id, use, this.#isReceivingSnapshot);
+    const disk = space && new DiskWatch(id, space, notify, describeFull);
     const scrubber = new Scrubber(clock);
     const { stateMachine } = this.replica;
     stateMachine.onScrub = (index) => scrubber.begin(index, stateMachine.items.freeze());
@@ -206,6 +211,8 @@ export class NetworkNode extends ClusterNode implements ServedNode {
       snapshots: () => this.replica.raft.snapshot.context.snapshots,
     });
     this.#bootstrap = new Bootstrap(this.replica, this.#health, isManualInit);
+    this.#idleCheckpoints = space && new IdleCheckpoints(this.replica);
+    this.#nowMs = clock.nowMs;
     // A compactor waits in real time.
     this.#compactor = simulated
       ? null
@@ -227,6 +234,10 @@ export class NetworkNode extends ClusterNode implements ServedNode {
   override start(): void {
     super.start();
     this.#watchHealth();
+  }
+
+  get #isReceivingSnapshot(): boolean {
+    return this.failure === null && this.replica.raft.snapshot.context.snapshots.incoming !== null;
   }
 
   #interruptStreams(): void {
@@ -255,6 +266,7 @@ export class NetworkNode extends ClusterNode implements ServedNode {
       this.#health.tick();
       this.#interruptStreams();
       this.#compactor?.tick(this.#options.heapBytes ?? HEAP_LIMIT_BYTES);
+      this.#idleCheckpoints?.tick(this.#nowMs());
       if (this.#compactor !== null) this.#watchScrubs();
       this.#freeHistory();
       const { progress } = this.replica.raft.snapshot.context;
@@ -529,7 +541,7 @@ export class NetworkNode extends ClusterNode implements ServedNode {
   /** Finishes processing the messages and requests that have already arrived, then stops the node. */
   async close(): Promise<void> {
     if (this.#compactor !== null) {
-      this.replica.prepareRestart();
+      this.replica.saveLongLog();
       await pollUntil(() => !this.replica.hasUnsavedWork, LAST_CHECKPOINT_MS);
     }
     // Unless the node has already failed, wait for the replica to drain. Stop waiting if the last disk sync fails.

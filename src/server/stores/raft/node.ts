@@ -337,6 +337,7 @@ export class ClusterNode implements NodeCore {
       isRestoring: stateMachine.isRestoring,
       readObstacle: this.replica.readGate.obstacle,
       isRecovering: isRecovering(context),
+      replay: this.replica.replay,
       isStalled: this.isStalled(),
       failure: this.failure,
     };

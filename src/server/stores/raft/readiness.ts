@@ -1,7 +1,7 @@
 import { pause } from '../../../host/clock.ts';
-import { READ_REFUSALS } from '../../../replica/raft/index.ts';
+import { describeReplay, READ_REFUSALS } from '../../../replica/raft/index.ts';
+import { describeStall } from './advice.ts';
 import { describeCatchUp } from './catch-up.ts';
-import { describeStall } from './health.ts';
 import type { ServedNode } from './served-node.ts';
 
 /** A node counts as ready only if it applies a committed entry within this time. */
@@ -23,6 +23,12 @@ export async function checkReadiness(
   if (node.status().isRecovering) await pause(MAX_LAG_MS / 2);
   if (node.status().isRecovering) return { obstacle: `${node.id} does not vote until it has the whole log` };
   return { index };
+}
+
+/** Describes the progress of a node that is replaying its log after a start; null for any other node. */
+export function findReplay(node: Pick<ServedNode, 'id' | 'status'>): string | null {
+  const { replay } = node.status();
+  return replay === null ? null : describeReplay(node.id, replay);
 }
 
 /** Returns why a node's streams would miss changes, so that their clients must resume elsewhere; otherwise null. */

@@ -1,6 +1,6 @@
 import type { Observable } from 'rxjs';
 import type { Membership } from '../../../../machines/raft/types.ts';
-import type { FrozenItems, ReadObstacle } from '../../../replica/raft/index.ts';
+import type { FrozenItems, ReadObstacle, ReplayProgress } from '../../../replica/raft/index.ts';
 import type { Tracer } from '../../../trace/tracer.ts';
 import type { Notice } from '../../../wire/notice.ts';
 import type { StoreResponse } from '../../actors/actor-service.ts';
@@ -40,6 +40,8 @@ export type NodeStatus = {
   readonly readObstacle: ReadObstacle | null;
   /** True while the node may not vote, because it may have lost log entries (decision 0029). */
   readonly isRecovering: boolean;
+  /** The progress of a node that applies its log again after a start; otherwise null. */
+  readonly replay: ReplayProgress | null;
   /** True if the node has applied none of the cluster's new entries for some seconds. Its streams must then end. */
   readonly isStalled: boolean;
   /**

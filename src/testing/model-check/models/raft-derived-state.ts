@@ -38,7 +38,9 @@ export function checkDerivedState(context: RaftContext, membershipAt: (index: nu
     const isUnknown = found?.voters.length === 0 && logged === membershipAt(0);
     invariant(isUnknown || isSameMembership(logged, found), rule, () => ({ id, index, found, logged }));
   };
-  compare('a node uses the latest membership in its log', log.length, membership);
+  // A node that has discarded its log keeps the members of its snapshot until the log has another membership.
+  if (membership !== snapshots.discardedFor?.membership || log.length >= snapshots.discardedFor.index)
+    compare('a node uses the latest membership in its log', log.length, membership);
   const committed = memberships.findLast(({ index }) => index <= commitIndex)?.membership;
   compare('a node remembers the committed membership', commitIndex, committed);
   const { checkpoint } = snapshots;

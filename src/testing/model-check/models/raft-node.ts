@@ -208,6 +208,9 @@ export class Turn {
         };
         break;
       }
+      case 'snapshot.abandon':
+        node.disk = { ...node.disk, incoming: null };
+        break;
       case 'snapshot.install': {
         const { checkpoint } = effect;
         const base = { index: checkpoint.index, term: checkpoint.term };
@@ -291,6 +294,7 @@ export function viewOf(node: RaftNode): unknown {
       disk.term,
       disk.votedFor,
       disk.recovering === true,
+      disk.discardedFor?.index ?? 0,
       disk.incoming,
       disk.base.index,
       disk.state.length,

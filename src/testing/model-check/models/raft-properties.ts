@@ -156,7 +156,10 @@ function createDurability(initial: Membership): RaftProperty {
         return 2 * lacking.length < nodes.length;
       return lacking.every((candidate) => {
         const voters = lacking.filter(
-          ({ node, stored }) => !node.disk.recovering && isUpToDate(candidate.stored, stored),
+          ({ node, stored }) =>
+            !node.disk.recovering &&
+            isUpToDate(candidate.stored, stored) &&
+            reachesSnapshot(candidate.stored, node),
         );
         return !isQuorumOf(
           candidate.storedMembership ?? initial,
@@ -176,6 +179,27 @@ function isUpToDate(log: readonly EntryId[], other: readonly EntryId[]): boolean
   return termDifference === 0 ? log.length >= other.length : termDifference > 0;
 }
 
+/** Whether a log is as up to date as the snapshot for which this node has discarded its own, if it has. */
+function reachesSnapshot(log: readonly EntryId[], { disk: { discardedFor } }: RaftNode): boolean {
+  if (discardedFor === undefined) return true;
+  const termDifference = (log.at(-1)?.[0] ?? 0) - discardedFor.term;
+  return termDifference === 0 ? log.length >= discardedFor.index : termDifference > 0;
+}
+
+/** A node that has discarded its log may vote, but must neither campaign nor count as a node that has lost its disk. */
+const DISCARD: RaftProperty = {
+  kind: 'always',
+  name: 'Discard: a node that has discarded its state keeps its vote, and campaigns only after its snapshot',
+  holds: everyNode(
+    ({ node, context, log }) =>
+      context.snapshots.recovering === 0 && (node.snapshot.matches('follower') || reachesSnapshot(log, node)),
+  ),
+  witness: {
+    name: 'a node that waits for the snapshot for which it has discarded its state',
+    holds: someNode(({ node, log }) => !reachesSnapshot(log, node)),
+  },
+};
+
 const MATCH_INDEX: RaftProperty = {
   kind: 'always',
   name: 'Match Index: a leader counts only entries that a follower has stored',
@@ -189,10 +213,12 @@ const MATCH_INDEX: RaftProperty = {
   },
 };
 
-function overestimates(leader: Facts, { context, stored }: Facts): boolean {
+function overestimates(leader: Facts, { node, context, stored }: Facts): boolean {
   // A later leader may have truncated the follower's log.
   if (!leader.leads || context.term > leader.context.term) return false;
   const match = leader.context.progress[context.settings.id]?.match ?? 0;
+  // The vote of a follower that has discarded entries for a snapshot still protects them.
+  if (match < (node.disk.discardedFor?.index ?? 0)) return false;
   return leader.log.some((mark, i) => i < match && !isSameEntry(mark, stored[i]));
 }
 
@@ -214,7 +240,8 @@ export function invariantsOf(limits: RaftLimits, initial: Membership): readonly 
   return [
     ...SAFETY,
     ...(limits['lost-disks'] === 0 ? [createDurability(initial)] : []),
-    ...(limits['lost-disks'] + limits.discards === 0 ? [MATCH_INDEX] : []),
+    ...(limits['lost-disks'] === 0 ? [MATCH_INDEX] : []),
+    ...(limits['lost-disks'] === 0 && limits.discards > 0 ? [DISCARD] : []),
     // A search with crashes leaves this out, so that it continues until it can show the harm, such as two leaders.
     ...(limits.crashes === 0 ? [PERSISTENCE] : []),
   ];
@@ -247,6 +274,19 @@ export const GOALS = {
   discard: goal(
     'a node discards its state',
     someNode(({ node }) => node.discard === 'done'),
+  ),
+  voteAfterDiscard: goal(
+    'a leader is elected with the vote of a node that has discarded its state',
+    someNode(
+      ({ node: { disk }, log }, { leaders }) =>
+        log.length === 0 &&
+        disk.term > (disk.incoming?.leaderTerm ?? disk.term) &&
+        leaders[disk.term] === disk.votedFor,
+    ),
+  ),
+  returnAfterDiscard: goal(
+    'a node that has discarded its state gets the log back',
+    someNode(({ node, log }) => node.discard === 'done' && reachesSnapshot(log, node)),
   ),
   change: goal('a membership change completes', (cluster) =>
     nodesOf(cluster).some(

@@ -74,8 +74,8 @@ export function createCluster(limits: RaftLimits, machine: Machine = raftMachine
     const chunk = { ...event, next: 'first chunk' };
     const { local } = new Turn(steppers.plain, node).run(chunk, hasSeparateSync);
     if (!mayDiscardState(local.snapshot.context, chunk)) return [];
-    const { term, votedFor, incoming } = local.disk;
-    const disk = { ...EMPTY_DISK, term, votedFor, incoming, recovering: true };
+    const { term, votedFor, incoming, recovering = false } = local.disk;
+    const disk = { ...EMPTY_DISK, term, votedFor, incoming, recovering, discardedFor: event.checkpoint };
     return [start(id, { ...node, disk, incarnation: node.incarnation + 1, discard: 'done' })];
   }
 

@@ -22,9 +22,11 @@ type Held = {
   readonly votedFor: string | null;
   readonly log: Log;
   readonly incoming: IncomingSnapshot | null;
+  /** The index of the latest snapshot for which the node has discarded its log; 0 for none. */
+  readonly discardedFor: number;
 };
 
-const NOTHING: Held = { term: 0, votedFor: null, log: emptyLog(), incoming: null };
+const NOTHING: Held = { term: 0, votedFor: null, log: emptyLog(), incoming: null, discardedFor: 0 };
 
 /**
  * Records all writes to the disk of a node, and checks two properties:
@@ -122,6 +124,8 @@ export class DiskChecker {
     const other = lost.#durable;
     const hasVoted = votedFor !== null || other.votedFor === null;
     const isInTerm = term > other.term || (term === other.term && hasVoted);
+    // The vote of a node that has discarded its log also protects the entries of its snapshot.
+    if (this.#durable.log.length < other.discardedFor) return false;
     return isInTerm && isUpToDate(other.log, lastTerm(log), lastIndex(log));
   }
 
@@ -244,7 +248,7 @@ function after(held: Held, write: Exclude<DiskWrite, { type: 'store' }>): Held {
       const { term, votedFor } = write.hardState ?? held;
       const log =
         write.log === null ? held.log : append(keepThrough(held.log, write.log.from - 1), write.log.entries);
-      return { term, votedFor, log, incoming: held.incoming };
+      return { ...held, term, votedFor, log };
     }
     case 'compact':
       return { ...held, log: compact(held.log, write.through) };
@@ -256,24 +260,26 @@ function after(held: Held, write: Exclude<DiskWrite, { type: 'store' }>): Held {
       const { index, term } = write.checkpoint;
       return { ...held, log: emptyLog({ index, term }), incoming: null };
     }
+    case 'snapshot.abandon':
+      return { ...held, incoming: null };
     case 'discard':
-      return { ...held, log: emptyLog() };
+      return { ...held, log: emptyLog(), discardedFor: Math.max(held.discardedFor, held.incoming!.index) };
   }
 }
 
-function heldOf({ term, votedFor, base, entries, incoming }: RestoredState): Held {
-  return { term, votedFor, log: logOf(entries, base), incoming };
+function heldOf({ term, votedFor, base, entries, incoming, discardedFor }: RestoredState): Held {
+  return { term, votedFor, log: logOf(entries, base), incoming, discardedFor: discardedFor?.index ?? 0 };
 }
 
 /** The state of a disk as a JSON value, for comparisons. */
 function stateOf(
-  { term, votedFor, log, incoming }: Held,
+  { term, votedFor, log, incoming, discardedFor }: Held,
   items: Iterable<readonly [string, string]> = [],
   counters: { readonly [name: string]: Json } = {},
 ): Json {
   const entries = log.entries.slice(0, lastIndex(log) - log.base.index);
   const store = { items: Object.fromEntries(items), counters };
-  return { term, votedFor, base: log.base, entries, incoming, ...store } as never;
+  return { term, votedFor, base: log.base, entries, incoming, discardedFor, ...store } as never;
 }
 
 function formatCheckpoint(checkpoint: Checkpoint | null): string {

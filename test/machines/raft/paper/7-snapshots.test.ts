@@ -1,7 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import type { RaftInput, RestoredState } from '../../../../machines/raft/context.ts';
 import type { Entry } from '../../../../machines/raft/events.ts';
-import { mayDiscardState } from '../../../../machines/raft/snapshot-receiver.ts';
 import type { Checkpoint } from '../../../../machines/raft/types.ts';
 import {
   accepted,
@@ -283,7 +282,6 @@ describe('Paper figure 13: sending a snapshot', () => {
       round: 0,
       checkpoint: checkpoint(5, 1),
       after: null,
-      mayDiscard: true,
     });
   });
 
@@ -629,87 +627,5 @@ describe('Paper section 7: a cluster with snapshots', () => {
     network.elect('c', partition(['c', 'b']));
     expect(network.node('c').state).toBe('leader.serving');
     expect(network.store('c').items()).toEqual(network.store('b').items());
-  });
-});
-
-describe('Decision 0018: a follower without room for a snapshot', () => {
-  const mayDiscard = (chart: RaftChart) => {
-    chart.step({ type: 'heartbeat.timeout' });
-    const [send] = effectsOf(chart.endTurn(), 'snapshot.send');
-    return send!.mayDiscard === true;
-  };
-
-  it('may discard its state only while the other members respond, and count', () => {
-    const chart = sendingLeader();
-    expect(mayDiscard(chart)).toBe(true);
-    for (let checks = 0; checks < 2; checks += 1) {
-      chart.hear(chunkAnswer({ from: 'b', term: 2, index: 5, snapshotTerm: 1, next: 'k' }));
-      chart.step({ type: 'quorum.timeout' });
-    }
-    chart.hear(chunkAnswer({ from: 'b', term: 2, index: 5, snapshotTerm: 1, next: 'k' }));
-    expect(mayDiscard(chart)).toBe(false);
-    chart.hear(accepted({ from: 'c', term: 2, index: 8 }));
-    expect(mayDiscard(chart)).toBe(true);
-    chart.hear(accepted({ from: 'c', term: 2, index: 8, recovering: 7 }));
-    expect(mayDiscard(chart)).toBe(false);
-  });
-
-  const requestChange = (chart: RaftChart, change: { learners?: string[]; remove?: string[] }) =>
-    chart.step({
-      type: 'change.requested',
-      by: { node: 'a', term: 2, incarnation: 1, number: 1 },
-      floor: 1,
-      change: { type: 'change_members', add: [], learners: [], remove: [], ifIndex: null, ...change },
-    });
-
-  it('may not discard it during a membership change', () => {
-    const chart = sendingLeader();
-    requestChange(chart, { learners: ['d'] });
-    expect(mayDiscard(chart)).toBe(false);
-  });
-
-  it('does not count towards the majority of new voters', () => {
-    const chart = sendingLeader();
-    chart.hear(accepted({ from: 'b', term: 2, index: 2 }));
-    chart.endTurn();
-    expect(chart.context.progress.b).toMatchObject({ state: 'snapshot', match: 2 });
-    expect(JSON.stringify(requestChange(chart, { remove: ['c'] }))).toContain('no majority without b');
-  });
-
-  const permitted = chunk({ from: 'b', term: 3, checkpoint: checkpoint(9, 2), next: 'k', mayDiscard: true });
-
-  it.each([
-    { name: 'lacks the checkpoint', entries: logOfTerms(1, 1), message: permitted, discards: true },
-    { name: 'has nothing to discard', entries: [], message: permitted, discards: false },
-    {
-      name: 'has the checkpoint',
-      entries: logOfTerms(...Array(9).fill(2)),
-      message: permitted,
-      discards: false,
-    },
-    {
-      name: 'gets a late permission',
-      entries: logOfTerms(1),
-      message: { ...permitted, term: 2 },
-      discards: false,
-    },
-  ])('decides by its own log, too, if it $name', ({ entries, message, discards }) => {
-    const chart = new RaftChart({ restored: restored(3, entries) });
-    const { mayDiscard: _, ...plain } = permitted;
-    chart.hear(plain);
-    expect(mayDiscardState(chart.context, plain)).toBe(false);
-    chart.hear(message);
-    expect(mayDiscardState(chart.context, message)).toBe(discards);
-  });
-
-  it('takes no part in a first election afterwards, although its log is empty', () => {
-    const incoming = { index: 9, term: 2, after: 'k', leaderTerm: 3 };
-    const discarded = { ...restored(3, []), incoming, recovering: true };
-    const alone = new RaftChart({ voters: ['a'], restored: discarded });
-    alone.step({ type: 'election.timeout' });
-    expect(alone.context.term).toBe(3);
-    const request = preVoteRequest({ from: 'b', term: 3, lastIndex: 0, lastTerm: 0 });
-    const [response] = sent(new RaftChart({ restored: discarded }).hear(request), 'prevote.response');
-    expect(response?.message.granted).toBe(false);
   });
 });

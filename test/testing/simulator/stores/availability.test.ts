@@ -17,13 +17,13 @@ const LIMIT_MS = 2000;
 describe('a cluster whose clients are not served', () => {
   const schedule = { nowMs: 0 };
   let cut: string[];
-  let hosts: { name: string; incarnation: number; isRunning: boolean; isDiskSound: boolean }[];
+  let hosts: { name: string; crashes: number; isUp: boolean; isDiskSound: boolean }[];
   let checker: Availability;
 
   beforeEach(() => {
     schedule.nowMs = 0;
     cut = [];
-    hosts = NAMES.map((name) => ({ name, incarnation: 0, isRunning: true, isDiskSound: true }));
+    hosts = NAMES.map((name) => ({ name, crashes: 0, isUp: true, isDiskSound: true }));
     checker = new Availability({
       schedule,
       hosts,
@@ -74,7 +74,7 @@ describe('a cluster whose clients are not served', () => {
   });
 
   it.each([
-    ['two nodes are down', () => change(['n2', 'n3'], { isRunning: false })],
+    ['two nodes are down', () => change(['n2', 'n3'], { isUp: false })],
     ['two disks fail', () => change(['n2', 'n3'], { isDiskSound: false })],
     ['no two nodes reach each other', () => cut.push('n1', 'n2')],
   ])('does not fail the run while %s, and the time limit restarts afterwards', (_, inject) => {
@@ -82,7 +82,7 @@ describe('a cluster whose clients are not served', () => {
     checker.update();
     write(10_000);
     cut.length = 0;
-    change(NAMES, { isRunning: true, isDiskSound: true });
+    change(NAMES, { isUp: true, isDiskSound: true });
     checker.update();
     write(LIMIT_MS);
     expect(() => write(100)).toThrow(Unavailable);
@@ -90,7 +90,7 @@ describe('a cluster whose clients are not served', () => {
 
   it('gets a new time limit when a possible leader restarts, or a vote is lost', () => {
     write(LIMIT_MS);
-    change(['n1'], { incarnation: 1 });
+    change(['n1'], { crashes: 1 });
     checker.update();
     write(LIMIT_MS);
     checker.messageFailed('n1', 'n2', 'append.request');
@@ -180,7 +180,7 @@ describe('a simulated cluster serves its clients', () => {
 describe('a node without a leader that does not serve a request', () => {
   function failWith(change: object, startedMs = 1500): void {
     const schedule = { nowMs: 0 };
-    const host = { name: 'n1', incarnation: 0, isRunning: true, isDiskSound: true };
+    const host = { name: 'n1', crashes: 0, isUp: true, isDiskSound: true };
     const checker = new NodeAvailability({ schedule, hosts: [host] });
     checker.update();
     schedule.nowMs = startedMs + 1000;
@@ -195,7 +195,7 @@ describe('a node without a leader that does not serve a request', () => {
   });
 
   it('does not fail the run after a stop or a restart, with a faulty disk, or in its first second', () => {
-    for (const change of [{ isRunning: false }, { incarnation: 1 }, { isDiskSound: false }])
+    for (const change of [{ isUp: false }, { crashes: 1 }, { isDiskSound: false }])
       expect(() => failWith(change)).not.toThrow();
     expect(() => failWith({}, 900)).not.toThrow();
   });

@@ -1,0 +1,43 @@
+import type { Progress, RaftContext } from './context.ts';
+import type { AppendResponse } from './events.ts';
+import { lastIndex, lastTerm } from './log.ts';
+
+/**
+ * A follower discards its log and its state if a snapshot does not fit on its disk beside them. In the same write it
+ * stores the snapshot's checkpoint, as `discardedFor`.
+ *
+ * The rule: such a follower votes as if it had already installed the snapshot, and does not campaign until its log has
+ * reached that checkpoint. The installation would have replaced the old log, too. So in an election it is an ordinary slow
+ * follower, and Raft's own argument for safety applies (docs/decisions/0018-snapshots.md).
+ */
+
+type Follower = Pick<RaftContext, 'log' | 'snapshots'>;
+
+/**
+ * Whether a log that ends with this entry is at least as up to date as the snapshot for which this node has discarded its
+ * own (paper section 5.4.1). True if the node has discarded nothing.
+ */
+export function reachesDiscardPoint({ snapshots }: Follower, term: number, index: number): boolean {
+  const point = snapshots.discardedFor;
+  return point === null || term > point.term || (term === point.term && index >= point.index);
+}
+
+/** The index of the snapshot for which this node has discarded its log, until its log reaches it; otherwise 0. */
+export function awaitedIndex(context: Follower): number {
+  const { log, snapshots } = context;
+  if (snapshots.discardedFor === null) return 0;
+  return reachesDiscardPoint(context, lastTerm(log), lastIndex(log)) ? 0 : snapshots.discardedFor.index;
+}
+
+/** Whether this node has discarded its log for a snapshot, and its log has not reached that snapshot yet. */
+export function isAwaitingSnapshot(context: Follower): boolean {
+  return awaitedIndex(context) !== 0;
+}
+
+/**
+ * Whether a rejection shows that the follower has discarded entries which it had acknowledged to this leader. A late chunk
+ * can cause that. It is no loss, because the follower's vote still protects those entries.
+ */
+export function hasDiscardedMatch({ match }: Progress, { awaited = 0 }: AppendResponse): boolean {
+  return awaited > match;
+}
