@@ -34,8 +34,8 @@ function withOldVoters(context: RaftContext): RaftContext {
   return { ...context, membership: { voters: outgoing, outgoing: [], learners } };
 }
 
-function asRecovered(context: RaftContext): RaftContext {
-  return { ...context, snapshots: { ...context.snapshots, recovering: 0 } };
+function withoutDiscard(context: RaftContext): RaftContext {
+  return { ...context, snapshots: { ...context.snapshots, discardedFor: null } };
 }
 
 const BUGS: readonly Bug[] = [
@@ -123,9 +123,9 @@ const BUGS: readonly Bug[] = [
     parts: {
       guards: {
         isUpToDate: guard('prevote.request', (context, event) =>
-          isCandidateUpToDate(asRecovered(context), event),
+          isCandidateUpToDate(withoutDiscard(context), event),
         ),
-        mayVoteFor: guard('vote.request', (context, event) => mayVoteFor(asRecovered(context), event)),
+        mayVoteFor: guard('vote.request', (context, event) => mayVoteFor(withoutDiscard(context), event)),
       },
     },
     search: 'former voters that discard their state',

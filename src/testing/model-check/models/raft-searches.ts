@@ -1,7 +1,7 @@
 import type { raftMachine } from '../../../../machines/raft/raft.machine.ts';
 import { DEFAULT_LIMITS, REPEATED_BYTES } from '../../../../machines/raft/settings.ts';
 import type { EventOutcome, Sent } from '../model.ts';
-import { createCluster, type RaftModel } from './raft.ts';
+import { createCluster, type LogSizes, type RaftModel } from './raft.ts';
 import type { NodeEvent, RaftNode } from './raft-node.ts';
 import { type PreludeStage, startAfter } from './raft-prelude.ts';
 import { GOALS, type RaftProperty } from './raft-properties.ts';
@@ -11,7 +11,7 @@ import { NO_EVENTS, type RaftLimits } from './raft-world.ts';
  * A search that begins where one of Raft's rules is about to matter. Figure 8 needs four elections, and a search from
  * a new cluster cannot finish that many.
  */
-export type RaftSearch = {
+export type RaftSearch = LogSizes & {
   readonly name: string;
   readonly prelude?: readonly PreludeStage[];
   /** What may happen after the prelude. */
@@ -22,7 +22,6 @@ export type RaftSearch = {
   readonly replicas?: readonly string[];
   /** Turns off `isDead` and `remainder`. Both assume that the chart ignores outdated messages, which this search tests. */
   readonly keepsOutdated?: true;
-  readonly writeBytes?: number;
   readonly goals?: readonly RaftProperty[];
 };
 
@@ -246,6 +245,7 @@ const RULE_SEARCHES: readonly RaftSearch[] = [
     name: 'a removal while a follower discards its state',
     prelude: N3_GETS_SNAPSHOT,
     limits: { discards: 1, changes: 1, crashes: 1 },
+    replicas: ['n2'],
     goals: [GOALS.discard, GOALS.returnAfterDiscard, GOALS.change],
   },
   {
@@ -260,12 +260,13 @@ const RULE_SEARCHES: readonly RaftSearch[] = [
     name: 'a late chunk makes a follower discard acknowledged entries',
     prelude: [
       N1_LEADS,
-      { node: 'n1', event: 'write', reaches: ['n3'], staysInFlight: true },
+      { ...N1_WRITES_TO_N2, staysInFlight: true },
       N1_WRITES_TO_N2,
       N1_COMPACTS,
       { ...N1_SENDS_SNAPSHOT, reaches: ['n3'] },
     ],
     limits: { discards: 1, heartbeats: 2 },
+    trailingEntries: 1,
     stopped: ['n2'],
     keepsOutdated: true,
     goals: [GOALS.returnAfterDiscard],
@@ -398,7 +399,7 @@ export function raftModel(limits: Partial<RaftLimits>, machine?: typeof raftMach
 /** @param machine another version of the chart, for tests that plant a bug */
 export function createRaftSearch(search: Omit<RaftSearch, 'name'>, machine?: typeof raftMachine): RaftModel {
   const { limits, prelude = [], stopped = [], goals = [] } = search;
-  const cluster = createCluster({ ...NO_EVENTS, ...limits }, machine, search.writeBytes);
+  const cluster = createCluster({ ...NO_EVENTS, ...limits }, machine, search);
   const { model, hasFailed } = startAfter(cluster, prelude);
   const unreduced: RaftModel = { ...model, isDead: () => false, remainder: (_node, event) => event };
   if (hasFailed) return unreduced;

@@ -33,8 +33,12 @@ import { externalEventsOf, type RaftLimits, type RaftWorld, record } from './raf
 type Machine = typeof raftMachine;
 export type RaftModel = Model<RaftNode, NodeEvent, RaftWorld>;
 
-/** A checkpoint replaces the whole log before it, so a follower that lags needs a snapshot. */
-const RAFT_SETTINGS = { trailingEntries: 0, retainedBytes: 0 };
+export type LogSizes = {
+  /** The size of a write, which decides how many entries fit into a message. Default: 1. */
+  readonly writeBytes?: number;
+  /** How many entries the log keeps before a checkpoint. Default: none, so a follower that lags needs a snapshot. */
+  readonly trailingEntries?: number;
+};
 
 /** An operator's requests get higher numbers than all writes. A leader would take a write with the same number for a copy. */
 const MAX_WRITES = 100;
@@ -42,9 +46,12 @@ const MAX_WRITES = 100;
 /**
  * A cluster whose disks are empty.
  * @param machine another version of the chart, for tests that plant a bug
- * @param writeBytes the size of a write, which decides how many entries fit into a message
  */
-export function createCluster(limits: RaftLimits, machine: Machine = raftMachine, writeBytes = 1): RaftModel {
+export function createCluster(
+  limits: RaftLimits,
+  machine: Machine = raftMachine,
+  { writeBytes = 1, trailingEntries = 0 }: LogSizes = {},
+): RaftModel {
   const { nodes, deposed: _deposed, discards, ...left } = limits;
   const actors = Array.from({ length: nodes }, (_, i) => `n${i + 1}`);
   const initial = membershipOf(actors);
@@ -60,7 +67,7 @@ export function createCluster(limits: RaftLimits, machine: Machine = raftMachine
       id,
       voters: actors,
       seed: 1,
-      settings: RAFT_SETTINGS,
+      settings: { trailingEntries, retainedBytes: 0 },
       ...(incarnation === 1 ? {} : { incarnation }),
       ...(isEmpty ? {} : { restored: disk }),
     });
