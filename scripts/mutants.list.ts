@@ -230,7 +230,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: 'discard: the node votes by its empty log',
     file: 'machines/raft/election.ts',
-    search: 'reachesDiscardPoint(context, event.lastTerm, event.lastIndex) &&',
+    search: 'if (!reachesDiscardPoint(context, event.lastTerm, event.lastIndex)) return false;',
     replace: '',
     test: 'test/machines/raft/discard.test.ts',
     title: 'votes as if it had the snapshot',

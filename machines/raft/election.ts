@@ -190,11 +190,8 @@ export function hasLost({ membership, votes }: RaftContext): boolean {
 
 /** Whether the candidate's log has all entries that may be committed (paper section 5.4.1). */
 export function isCandidateUpToDate(context: RaftContext, event: VoteRequestEvent): boolean {
-  return (
-    mayParticipate(context, event.lastIndex) &&
-    reachesDiscardPoint(context, event.lastTerm, event.lastIndex) &&
-    isUpToDate(context.log, event.lastTerm, event.lastIndex)
-  );
+  if (!reachesDiscardPoint(context, event.lastTerm, event.lastIndex)) return false;
+  return mayParticipate(context, event.lastIndex) && isUpToDate(context.log, event.lastTerm, event.lastIndex);
 }
 
 /** Whether this node has every entry that its vote protects. Only then may it become a candidate without a pre-vote. */

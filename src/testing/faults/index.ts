@@ -1,4 +1,4 @@
-import { hash } from '../../util/hash.ts';
+import { fmix32, hash } from '../../util/hash.ts';
 import { Prng } from '../../util/prng.ts';
 import { badLink } from './bad-link.ts';
 import { bitFlip } from './bit-flip.ts';
@@ -68,5 +68,5 @@ export const ALL_FAULTS: readonly Fault[] = [...FAULTS, ...LOAD_FAULTS, ...TRIGG
 
 /** Returns the PRNG of a fault. Call it once for each fault, in the order of `ALL_FAULTS`. */
 export function createFaultPrng(fault: Fault, prng: Prng): Prng {
-  return DERIVING_FAULTS.includes(fault) ? new Prng(hash(prng.state, fault.name)) : prng.fork();
+  return DERIVING_FAULTS.includes(fault) ? new Prng(fmix32(hash(prng.state, fault.name))) : prng.fork();
 }

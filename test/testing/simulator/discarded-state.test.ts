@@ -2,7 +2,7 @@
 
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { raftStepper } from '../../../src/replica/raft/raft-core.ts';
-import { SimulatedHost } from '../../../src/testing/simulator/host.ts';
+import { EPOCH_MS, SimulatedHost } from '../../../src/testing/simulator/host.ts';
 import {
   CRASH_POINT_MS,
   replayCommand,
@@ -45,14 +45,14 @@ it('finds the planted bug that a discard costs the node its vote', () => {
   expect(failures).toContainEqual(expect.stringContaining('every node responds within 10000 ms'));
 });
 
-/** Returns the node of the first discard in a run, and the number of its commits until then. */
+/** Returns the node of a discard in the first four seconds of a run, and the number of its commits until then. */
 function findDiscard(options: SimulationOptions) {
   const discards: { readonly node: string; readonly commit: number }[] = [];
   const { restartAfterDiscard } = SimulatedHost.prototype;
   const spy = vi.spyOn(SimulatedHost.prototype, 'restartAfterDiscard').mockImplementation(function (
     this: SimulatedHost,
   ) {
-    discards.push({ node: this.name, commit: this.drive.commits });
+    if (this.wallMs() < EPOCH_MS + 4000) discards.push({ node: this.name, commit: this.drive.commits });
     restartAfterDiscard.call(this);
   });
   simulate(options);
@@ -61,7 +61,7 @@ function findDiscard(options: SimulationOptions) {
 }
 
 it('a crash in any commit around a discard loses no data', () => {
-  const runs = Array.from({ length: 20 }, (_, seed) => optionsOf(seed + 1, 'no-space'));
+  const runs = Array.from({ length: 20 }, (_, seed) => ({ ...optionsOf(seed + 1, 'no-space'), seconds: 10 }));
   const options = runs.find(findDiscard)!;
   const { node, commit: discardCommit } = findDiscard(options)!;
   const [before, after] = SOAK ? [10, 60] : [1, 1];
