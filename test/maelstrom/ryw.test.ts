@@ -40,17 +40,14 @@ describe('a read by token in a cluster whose other nodes do not run', () => {
     },
   );
 
-  it('gets error 11 within 900 ms while the input is open', async () => {
+  it('gets error 11 after it has waited, while the input is open', async () => {
     const node = start('--workload', 'ryw-kv');
     node.init(['n1', 'n2', 'n3']);
     await node.reply(1);
     const sentAt = Date.now();
-    const sentMs = performance.now();
     node.send({ type: 'ryw_read', msg_id: 2, key: 'x', last_write_index: 5, prefer_follower: true });
     expect((await node.reply(2)).body).toMatchObject({ type: 'error', code: 11 });
-    // The specification allows 900 ms, and a busy machine may need longer. The golden transcripts check the
-    // limit in virtual time.
-    expect(performance.now() - sentMs).toBeLessThan(1500);
+    // The golden transcripts check the upper limit of 900 ms in virtual time. A busy machine can only lengthen the wait.
     expect(Date.now() - sentAt).toBeGreaterThan(500);
   });
 });

@@ -190,7 +190,7 @@ describe('/kv', () => {
     ['GET', '/kv?limit=0', undefined, {}, 'limit is "0"'],
     ['GET', '/kv?limit=1001', undefined, {}, 'from 1 to 1000'],
     ['GET', '/kv?prefix=a&prefix=b', undefined, {}, 'prefix is given twice'],
-  ] as const)('%s %.20s with a mistake is refused (%#)', async (method, path, body, headers, text) => {
+  ] as const)('request %# is refused with $4', async (method, path, body, headers, text) => {
     const before = server.node.requests.length;
     const answer = await ask(method, path, body, headers);
     expect([answer.status, answer.body]).toEqual([
