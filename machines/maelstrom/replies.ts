@@ -97,6 +97,7 @@ export function outcomeFields(opaque: Opaque): ReplyBody {
       return { type: 'read_ok', value: outcome.value };
     case 'write_ok':
     case 'cas_ok':
+    case 'delete_ok':
     case 'transfer_leadership_ok':
       return { type: outcome.type };
     case 'ryw_read_ok':
@@ -120,6 +121,8 @@ export function outcomeFields(opaque: Opaque): ReplyBody {
     case 'mode.set':
       return { type: 'set_mode_ok' };
     default:
+      // Every outcome of our own stores has a case above.
+      outcome satisfies never;
       return { ...opaque };
   }
 }

@@ -52,7 +52,8 @@ export type Decoded =
       readonly messageType: string;
       /** Whether the message names a cluster, as only those of nodes do. */
       readonly namesCluster: boolean;
-      readonly message: NodeMessage | null;
+      /** The message, or a sentence that names its malformed part. */
+      readonly message: NodeMessage | string;
     })
   /** A reply. Nodes send no requests that get such a reply, so it is ignored. */
   | { readonly type: 'reply' }

@@ -1,11 +1,12 @@
 import { MAX_TIMESTAMP_SECONDS } from '../../machines/clocks/wall.ts';
-import type { GossipType } from '../../machines/gossip/messages.ts';
+import type { GossipType, MessageOf } from '../../machines/gossip/messages.ts';
 import { MAX_COUNT } from '../../machines/register/owner.ts';
-import { type Fields, isCount, isFields, isListOf, isStorable } from './values.ts';
+import { type FieldChecks, listOf, optional, toShapes } from './field-checks.ts';
+import { isCount, isFields, isFlag, isListOf, isOptionalCount, isStorable } from './values.ts';
 
 /**
  * The shape of the items that nodes of the conflict store send to each other. It is checked by hand, for the reasons
- * in peer-messages.ts.
+ * in field-checks.ts.
  */
 
 /** Whether a value is a `PackedItem` (machines/conflict-store/items.ts). */
@@ -44,39 +45,37 @@ function isEventCount(value: unknown): boolean {
 
 /**
  * The shapes of the messages between replicas of the conflict store. They are checked by hand, for the reasons in
- * peer-messages.ts. machines/gossip/messages.ts explains the messages.
+ * field-checks.ts. machines/gossip/messages.ts explains the messages.
  */
 
 const HASH = /^[0-9a-f]{16}$/;
 const RANGE = /^[0-9a-f]{0,8}$/;
 
-/** Checks the fields of each type, except for those of `LinkFields`. */
-const SHAPES: { readonly [T in GossipType]: (body: Fields) => boolean } = {
-  'gossip.hello': (body) => isMetadata(body.metadata),
-  'gossip.push': (body) =>
-    isListOf(body.items, isItem) &&
-    (body.span === undefined || isSpan(body.span)) &&
-    (body.receipt === undefined || isCount(body.receipt)),
-  'gossip.stored': (body) => isCount(body.receipt),
-  'gossip.compare': isStep,
-  'gossip.differ': (body) => isStep(body) && isListOf(body.view, isCount) && isSummary(body.summary),
-  'gossip.synced': (body) => isListOf(body.clock, isEvent) && isRemovedTs(body.removedTs),
-  'gossip.tell': (body) =>
-    isCount(body.number) && isListOf(body.view, isCount) && isListOf(body.statements, isStatement),
-  'gossip.told': (body) => isCount(body.number) && isListOf(body.refused, isId),
+const LINK = { epoch: isCount, to: isCount, fence: isCount, digest: isDigest };
+
+/** The fields of a step in the comparison of two replicas. */
+const STEP = {
+  ...LINK,
+  round: isCount,
+  step: isCount,
+  ranges: listOf(isRangeDigests),
+  lists: listOf(isRangeList),
+  items: listOf(isItem),
+  wants: listOf(isId),
+  cut: isFlag,
 };
 
-/** Checks the body of each type of message. */
-export const GOSSIP_SHAPES: ReadonlyMap<string, (body: Fields) => boolean> = new Map(
-  Object.entries(SHAPES).map(([type, isShaped]) => [
-    type,
-    (body: Fields) => isLinked(body) && isShaped(body),
-  ]),
-);
-
-function isLinked(body: Fields): boolean {
-  return isCount(body.epoch) && isCount(body.to) && isCount(body.fence) && isDigest(body.digest);
-}
+/** The checks of each type of message. */
+export const GOSSIP_SHAPES = toShapes<unknown>({
+  'gossip.hello': { ...LINK, metadata: isMetadata },
+  'gossip.push': { ...LINK, items: listOf(isItem), span: optional(isSpan), receipt: isOptionalCount },
+  'gossip.stored': { ...LINK, receipt: isCount },
+  'gossip.compare': STEP,
+  'gossip.differ': { ...STEP, view: listOf(isCount), summary: isSummary },
+  'gossip.synced': { ...LINK, clock: listOf(isEvent), removedTs: isRemovedTs },
+  'gossip.tell': { ...LINK, number: isCount, view: listOf(isCount), statements: listOf(isStatement) },
+  'gossip.told': { ...LINK, number: isCount, refused: listOf(isId) },
+} satisfies { readonly [Type in GossipType]: FieldChecks<MessageOf<Type>, unknown> });
 
 function isMetadata(value: unknown): boolean {
   if (!isFields(value)) return false;
@@ -109,18 +108,6 @@ function isSummary(value: unknown): boolean {
 
 function isRemovedTs(value: unknown): boolean {
   return value === null || typeof value === 'number';
-}
-
-function isStep(body: Fields): boolean {
-  return (
-    isCount(body.round) &&
-    isCount(body.step) &&
-    isListOf(body.ranges, isRangeDigests) &&
-    isListOf(body.lists, isRangeList) &&
-    isListOf(body.items, isItem) &&
-    isListOf(body.wants, isId) &&
-    typeof body.cut === 'boolean'
-  );
 }
 
 function isRangeDigests(value: unknown): boolean {

@@ -1,5 +1,4 @@
 import { parseJson } from '../../machines/json.ts';
-import type { CasOperation, WriteOperation } from '../../machines/operations.ts';
 import { ENCODINGS } from '../../machines/register/values.ts';
 import { isBytes } from './key-bytes.ts';
 import { decodeKey, type KeyItem, valueBytesOf, valueIdOf } from './key-item.ts';
@@ -8,7 +7,7 @@ import { type Fields, isCount, isStorable } from './values.ts';
 
 /**
  * The shapes of keys in log entries and snapshots. Each follower checks every entry, so they are checked by hand: see
- * peer-messages.ts.
+ * field-checks.ts.
  */
 
 /** Whether this is a 64-bit integer other than 0, in decimal. */
@@ -58,19 +57,4 @@ export function isKeyPage(page: unknown, start: string): boolean {
   } catch {
     return false;
   }
-}
-
-/** Whether this is a `write` or a `cas` as Maelstrom's clients send it, without the options that only a server knows. */
-export function isPlainWrite(op: Fields): op is WriteOperation | CasOperation {
-  if (op.type !== 'write') return op.type === 'cas';
-  return (op.ifIndex ?? op.idempotencyKey ?? op.lease ?? op.encoding ?? null) === null;
-}
-
-/** Whether this is a valid `write` or `cas`. */
-export function isRegisterWrite(op: Fields): boolean {
-  if (!isStorable(op.key)) return false;
-  if (op.type === 'write') return isWritable(op);
-  return (
-    op.type === 'cas' && isStorable(op.from) && isStorable(op.to) && typeof op.createIfNotExists === 'boolean'
-  );
 }

@@ -11,8 +11,10 @@ import type { AdminOperation } from '../../machines/raft/admin.ts';
 import { hasLog, WORKLOADS, type Workload } from '../../machines/workloads.ts';
 import { quoted } from '../util/format.ts';
 import { inWords } from '../util/usage.ts';
+import { ANY_JSON, FLAG, FLAG_RULE, INDEX, NAME } from './field-schemas.ts';
 import { LESSON_REQUESTS } from './lesson-requests.ts';
-import { REGISTER_SHAPES, type StateMachineShapes } from './state-machine-shapes.ts';
+import { REGISTER_OPERATIONS, REGISTER_SHAPES } from './register-operations.ts';
+import type { StateMachineShapes } from './state-machine-shapes.ts';
 import {
   type Fields,
   inBrief,
@@ -23,30 +25,6 @@ import {
   storageFault,
   wrongField,
 } from './values.ts';
-
-/** Schemas of fields that several kinds of requests have. */
-
-export const ANY_JSON = v.custom<Json>(isStorable, STORABLE);
-
-/**
- * The longest name of a node, in UTF-16 units. The limit matters because names are part of every message and every
- * log entry.
- */
-export const MAX_NAME_LENGTH = 1024;
-
-const NAME_RULE = `a string of 1 to ${MAX_NAME_LENGTH} characters`;
-export const NAME = v.pipe(
-  v.string(NAME_RULE),
-  v.minLength(1, NAME_RULE),
-  v.maxLength(MAX_NAME_LENGTH, NAME_RULE),
-);
-
-const INDEX_RULE = `an integer from 0 to ${Number.MAX_SAFE_INTEGER}`;
-/** An index of the log. */
-export const INDEX = v.pipe(v.number(INDEX_RULE), v.safeInteger(INDEX_RULE), v.minValue(0, INDEX_RULE));
-
-const FLAG_RULE = 'true or false';
-export const FLAG = v.boolean(FLAG_RULE);
 
 /** The schemas of operators' requests, which show or change the members and the leader of a cluster. */
 
@@ -99,15 +77,19 @@ const TRANSFER_LEADERSHIP = v.pipe(
   v.transform(({ to }) => ({ type: 'transfer_leadership' as const, to })),
 );
 
+/** A schema for each of these operations, by its type. An operation without a schema does not compile. */
+type SchemaTable<Operations extends Opaque> = {
+  readonly [Operation in Operations as Operation['type']]: v.GenericSchema<unknown, Operation>;
+};
+
 /** The schema of each operation, by the type of its request. */
-export const ADMIN_OPERATIONS: ReadonlyMap<string, v.GenericSchema<unknown, AdminOperation>> = new Map<
-  string,
-  v.GenericSchema<unknown, AdminOperation>
->([
-  ['members', MEMBERS],
-  ['change_members', CHANGE_MEMBERS],
-  ['transfer_leadership', TRANSFER_LEADERSHIP],
-]);
+export const ADMIN_OPERATIONS: ReadonlyMap<string, v.GenericSchema<unknown, AdminOperation>> = new Map(
+  Object.entries({
+    members: MEMBERS,
+    change_members: CHANGE_MEMBERS,
+    transfer_leadership: TRANSFER_LEADERSHIP,
+  } satisfies SchemaTable<AdminOperation>),
+);
 
 /**
  * The schemas of requests to the conflict store. Vectors and entries are objects whose keys clients choose, and
@@ -209,20 +191,21 @@ const ENTRIES = v.pipe(
   ),
 );
 
-/** The schema of each operation of the conflict store, by the type of its request. */
-const STORE_OPERATIONS: ReadonlyMap<string, v.GenericSchema<unknown, StoreOperation>> = new Map<
-  string,
-  v.GenericSchema<unknown, StoreOperation>
->([
-  ['write', ofType('kv_write', { key: ANY_JSON, value: ANY_JSON, context: CONTEXT })],
-  ['kv_read', ofType('kv_read', { key: ANY_JSON })],
-  ['kv_delete', ofType('kv_delete', { key: ANY_JSON, context: CONTEXT })],
-  ['kv_merge', ofType('kv_merge', { entries: ENTRIES })],
-  ['set_mode', ofType('set_mode', { mode: v.picklist(MODES, MODE_RULE) })],
-  ['vv_write', ofType('vv_write', { key: ANY_JSON, value: ANY_JSON, context: CONTEXT })],
-  ['vv_read', ofType('vv_read', { key: ANY_JSON })],
-  ['vv_delete', ofType('vv_delete', { key: ANY_JSON, context: CONTEXT })],
-]);
+const STORE_SCHEMAS: SchemaTable<StoreOperation> = {
+  kv_write: ofType('kv_write', { key: ANY_JSON, value: ANY_JSON, context: CONTEXT }),
+  kv_read: ofType('kv_read', { key: ANY_JSON }),
+  kv_delete: ofType('kv_delete', { key: ANY_JSON, context: CONTEXT }),
+  kv_merge: ofType('kv_merge', { entries: ENTRIES }),
+  set_mode: ofType('set_mode', { mode: v.picklist(MODES, MODE_RULE) }),
+  vv_write: ofType('vv_write', { key: ANY_JSON, value: ANY_JSON, context: CONTEXT }),
+  vv_read: ofType('vv_read', { key: ANY_JSON }),
+  vv_delete: ofType('vv_delete', { key: ANY_JSON, context: CONTEXT }),
+};
+
+/** The schema of each operation of the conflict store, by the type of its request. Clients call `kv_write` just `write`. */
+const STORE_OPERATIONS: OperationSchemas = new Map(
+  Object.entries(STORE_SCHEMAS).map(([type, schema]) => [type === 'kv_write' ? 'write' : type, schema]),
+);
 
 function ofType<const T extends StoreOperation['type'], const E extends v.ObjectEntries>(type: T, fields: E) {
   return v.pipe(
@@ -242,27 +225,6 @@ const NAMES = v.pipe(
   v.check((names) => new Set(names).size === names.length, NAMES_RULE),
 );
 
-const READ = v.pipe(
-  v.object({ key: ANY_JSON }),
-  v.transform(({ key }) => ({ type: 'read' as const, key })),
-);
-
-const WRITE = v.pipe(
-  v.object({ key: ANY_JSON, value: ANY_JSON }),
-  v.transform(({ key, value }) => ({ type: 'write' as const, key, value })),
-);
-
-const CAS = v.pipe(
-  v.object({ key: ANY_JSON, from: ANY_JSON, to: ANY_JSON, create_if_not_exists: v.optional(FLAG, false) }),
-  v.transform(({ key, from, to, create_if_not_exists: createIfNotExists }) => ({
-    type: 'cas' as const,
-    key,
-    from,
-    to,
-    createIfNotExists,
-  })),
-);
-
 const RYW_READ = v.pipe(
   v.object({ key: ANY_JSON, last_write_index: v.optional(INDEX), prefer_follower: v.optional(FLAG, false) }),
   v.transform(({ key, last_write_index: lastWriteIndex = null, prefer_follower: preferFollower }) => ({
@@ -277,9 +239,7 @@ const RYW_READ = v.pipe(
 export type OperationSchemas = ReadonlyMap<string, v.GenericSchema<unknown, Opaque>>;
 
 const LOG_OPERATIONS: OperationSchemas = new Map<string, v.GenericSchema<unknown, NodeOperation>>([
-  ['read', READ],
-  ['write', WRITE],
-  ['cas', CAS],
+  ...Object.entries(REGISTER_OPERATIONS).map(([type, { request }]) => [type, request] as const),
   ['ryw_read', RYW_READ],
   ...ADMIN_OPERATIONS,
 ]);

@@ -1,6 +1,7 @@
 import type { NodeMessage } from '../../machines/maelstrom/events.ts';
 import type { PeerMessage } from '../../machines/raft/events.ts';
 import { hasLog } from '../../machines/workloads.ts';
+import { type FieldChecks, findMalformedPart, listOf, optional, toShapes } from './field-checks.ts';
 import { GOSSIP_SHAPES } from './gossip-messages.ts';
 import type { Protocol } from './messages.ts';
 import { isStateItem } from './state-items.ts';
@@ -10,99 +11,112 @@ import {
   isCount,
   isFields,
   isFlag,
-  isListOf,
   isNullOr,
   isOptionalCount,
   isStorable,
   isText,
 } from './values.ts';
 
-/**
- * The shapes of the messages between nodes. They are checked by hand for speed: an append.request has dozens of
- * entries and arrives thousands of times a second. 64 entries take 3 µs here and 35 µs with a schema; JSON.parse
- * takes 31 µs. The error texts of schemas are not needed, because malformed messages of nodes get no reply.
- */
+/** The shapes of the messages between the nodes of a log. `field-checks.ts` says why they are checked by hand. */
 
-type BodyCheck = (body: Fields, src: string, shapes: StateMachineShapes) => boolean;
+/** What the check of a field may need besides its value: the whole body, its sender, and the state machine's shapes. */
+type Context = { readonly body: Fields; readonly src: string; readonly shapes: StateMachineShapes };
 
-/** Checks the fields of each type of message between the nodes of a log, except for `term`. */
-const LOG_SHAPES: { readonly [T in PeerMessage['type']]: BodyCheck } = {
-  'append.request': (body, _src, shapes) =>
-    isCount(body.prevIndex) &&
-    isCount(body.prevTerm) &&
-    isListOf(body.entries, (entry) => isEntry(entry, shapes) && entry.term <= (body.term as number)) &&
-    isCount(body.commitIndex) &&
-    isCount(body.round) &&
-    isOptionalCount(body.match) &&
-    isOptionalCount(body.readmits),
-  'append.response': (body) =>
-    isFlag(body.success) &&
-    isCount(body.index) &&
-    isNullOr(body.conflict, isConflict) &&
-    isCount(body.round) &&
-    isOptionalCount(body.recovering) &&
-    isOptionalCount(body.awaited),
-  'prevote.request': (body) =>
-    isCount(body.lastIndex) && isCount(body.lastTerm) && isOptionalCount(body.nonce),
-  'prevote.response': (body) =>
-    isFlag(body.granted) && isOptionalCount(body.nonce) && isOptionalCount(body.recovering),
-  'vote.request': (body) =>
-    isCount(body.lastIndex) &&
-    isCount(body.lastTerm) &&
-    isFlag(body.transfer) &&
-    isOptionalCount(body.nonce) &&
-    isOptionalCount(body.readmits),
-  'vote.response': (body) => isFlag(body.granted) && isOptionalCount(body.nonce),
-  'campaign.request': () => true,
-  'snapshot.request': (body, _src, shapes) =>
-    isCheckpoint(body.checkpoint) &&
-    isNullOr(body.after, isText) &&
-    isListOf(body.items, (item) => isStateItem(item, shapes.items)) &&
-    isNullOr(body.next, isText) &&
-    isCount(body.round),
-  'snapshot.response': (body) =>
-    isCount(body.index) &&
-    isCount(body.snapshotTerm) &&
-    isNullOr(body.next, isText) &&
-    isFlag(body.done) &&
-    isCount(body.round) &&
-    isOptionalCount(body.recovering),
-  'forward.request': (body, src, shapes) =>
-    isListOf(body.entries, (entry) => isProposed(entry, body.term, src, shapes)) &&
-    isListOf(body.reads, (read) => isQueuedRead(read, src, shapes)) &&
-    isListOf(body.actors ?? [], (request) => isLeaderCall(request, src, shapes)) &&
-    (body.awaitsCommit ?? true) === true,
-  'admin.request': (body) =>
-    isCount(body.incarnation) &&
-    isCount(body.floor) &&
-    isCount(body.number) &&
-    isAtMostOnceOperation(body.op),
-  'forward.refusal': (body) => isCount(body.incarnation) && isCount(body.index),
-  'forward.response': (body, _src, shapes) =>
-    isCount(body.incarnation) && isListOf(body.outcomes, (outcome) => isForwardedOutcome(outcome, shapes)),
-};
+const isOptionalTrue = (value: unknown) => (value ?? true) === true;
+const isKey = (value: unknown) => isNullOr(value, isText);
 
-const logShapes: ReadonlyMap<string, BodyCheck> = new Map(Object.entries(LOG_SHAPES));
+const LOG_SHAPES = toShapes<Context>({
+  'append.request': {
+    term: isCount,
+    prevIndex: isCount,
+    prevTerm: isCount,
+    entries: listOf(
+      (entry, { body, shapes }) => isEntry(entry, shapes) && entry.term <= (body.term as number),
+    ),
+    commitIndex: isCount,
+    round: isCount,
+    match: isOptionalCount,
+    readmits: isOptionalCount,
+  },
+  'append.response': {
+    term: isCount,
+    success: isFlag,
+    index: isCount,
+    conflict: (value) => isNullOr(value, isConflict),
+    round: isCount,
+    recovering: isOptionalCount,
+    awaited: isOptionalCount,
+  },
+  'prevote.request': { term: isCount, lastIndex: isCount, lastTerm: isCount, nonce: isOptionalCount },
+  'prevote.response': { term: isCount, granted: isFlag, nonce: isOptionalCount, recovering: isOptionalCount },
+  'vote.request': {
+    term: isCount,
+    lastIndex: isCount,
+    lastTerm: isCount,
+    transfer: isFlag,
+    nonce: isOptionalCount,
+    readmits: isOptionalCount,
+  },
+  'vote.response': { term: isCount, granted: isFlag, nonce: isOptionalCount },
+  'campaign.request': { term: isCount },
+  'snapshot.request': {
+    term: isCount,
+    checkpoint: isCheckpoint,
+    after: isKey,
+    items: listOf((item, { shapes }) => isStateItem(item, shapes.items)),
+    next: isKey,
+    round: isCount,
+  },
+  'snapshot.response': {
+    term: isCount,
+    index: isCount,
+    snapshotTerm: isCount,
+    next: isKey,
+    done: isFlag,
+    round: isCount,
+    recovering: isOptionalCount,
+  },
+  'forward.request': {
+    term: isCount,
+    entries: listOf((entry, { body, src, shapes }) => isProposed(entry, body.term, src, shapes)),
+    reads: listOf((read, { src, shapes }) => isQueuedRead(read, src, shapes)),
+    actors: optional(listOf((request, { src, shapes }) => isLeaderCall(request, src, shapes))),
+    awaitsCommit: isOptionalTrue,
+  },
+  'admin.request': {
+    term: isCount,
+    incarnation: isCount,
+    floor: isCount,
+    number: isCount,
+    op: isAtMostOnceOperation,
+  },
+  'forward.refusal': { term: isCount, incarnation: isCount, index: isCount },
+  'forward.response': {
+    term: isCount,
+    incarnation: isCount,
+    outcomes: listOf((outcome, { shapes }) => isForwardedOutcome(outcome, shapes)),
+  },
+} satisfies { readonly [Message in PeerMessage as Message['type']]: FieldChecks<Message, Context> });
 
 /** Whether only nodes send messages of this type, in any workload. */
 export function isPeerType(type: string): boolean {
-  return logShapes.has(type) || GOSSIP_SHAPES.has(type);
+  return LOG_SHAPES.has(type) || GOSSIP_SHAPES.has(type);
 }
 
 /**
- * The message in a body; null if the body does not have the shape of its type, or the type belongs to another
- * workload.
- *
+ * Validates the body of a peer's message.
  * @param src the sender in the envelope. A `from` in the body is ignored
+ * @returns the message, or a sentence that names its malformed part
  */
 export function peerMessage(
   src: string,
   body: Fields & { readonly type: string },
   { workload, shapes }: Protocol,
-): NodeMessage | null {
-  const isStore = !hasLog(workload);
-  const shape: BodyCheck | undefined = (isStore ? GOSSIP_SHAPES : logShapes).get(body.type);
-  if (shape === undefined || !(isStore || isCount(body.term)) || !shape(body, src, shapes)) return null;
+): NodeMessage | string {
+  const shape = (hasLog(workload) ? LOG_SHAPES : GOSSIP_SHAPES).get(body.type);
+  if (shape === undefined) return `the nodes of ${workload} do not send that type`;
+  const fault = findMalformedPart(body, shape, { body, src, shapes });
+  if (fault !== null) return fault;
   // No other code uses the parsed body, so it becomes the message without a copy.
   const message = body as { from?: unknown };
   message.from = src;

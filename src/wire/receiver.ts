@@ -128,14 +128,14 @@ export function createReceiver(
 
   function takePeer(batch: Batch, decoded: Peer): void {
     if (!isFromNode(decoded)) refuse(batch, unknownToClients(decoded, protocol));
-    else if (decoded.message !== null) batch.peers.push(decoded.message);
-    else warn(`ignored a malformed ${decoded.messageType} from ${quoted(decoded.src)}`);
+    else if (typeof decoded.message !== 'string') batch.peers.push(decoded.message);
+    else warn(`ignored a malformed ${decoded.messageType} from ${quoted(decoded.src)}: ${decoded.message}`);
   }
 
   /**
    * Whether a message comes from a node. Before `init` this is unknown, and the chart ignores these messages anyway.
    * Afterwards the conflict store knows its nodes. In a log, members change, and this node may not know the new ones
-   * yet (thesis section 4.1). So every sender that names a cluster counts as a node, and `src/maelstrom/node.ts` checks
+   * yet (thesis section 4.1). So every sender that names a cluster counts as a node, and `src/replica/member.ts` checks
    * the cluster.
    */
   function isFromNode({ src, namesCluster }: Peer): boolean {

@@ -1,6 +1,5 @@
-import { isPlainWrite, isRegisterWrite } from './key-shapes.ts';
-import { type ItemValidator, REGISTER_ITEMS } from './state-items.ts';
-import { type Fields, isCount, isOptionalCount, isStorable, isText } from './values.ts';
+import type { ItemValidator } from './state-items.ts';
+import type { Fields } from './values.ts';
 
 /**
  * Checks the parts of Raft's messages that belong to its state machine. A node drops a message with any other content,
@@ -19,19 +18,24 @@ export type StateMachineShapes = {
   readonly items: readonly ItemValidator[];
 };
 
-/** The shapes of `RegisterStore`. */
-export const REGISTER_SHAPES: StateMachineShapes = {
-  isClientCommand: (op) => isRegisterWrite(op) && isPlainWrite(op),
-  isLeaderCommand(op) {
-    if (op.type !== 'recovery') return false;
-    if (op.action === 'skip') return isCount(op.wallMs) && isCount(op.unconfirmed);
-    return op.action === 'renumberKey' && isText(op.name);
-  },
-  isQuery: (op) => op.type === 'read' && isStorable(op.key),
-  isCall: () => false,
-  isOutcome({ type, value, written }) {
-    if (type === 'read_ok') return isStorable(value) && isOptionalCount(written);
-    return type === 'write_ok' || type === 'cas_ok';
-  },
-  items: REGISTER_ITEMS,
+/** How Raft treats one type of operation, and how a node validates it in the message of a peer. */
+export type OperationShape = {
+  /** A command goes through the log. The leader serves a query from its applied state. */
+  readonly kind: 'command' | 'query';
+  /** Validates all fields of the operation except `type`. */
+  isValid(op: Fields): boolean;
 };
+
+/** Returns functions that look an operation up in a table, by a type that may come from the network. */
+export function indexOperations(table: { readonly [type: string]: OperationShape }) {
+  const shapes: ReadonlyMap<unknown, OperationShape> = new Map(Object.entries(table));
+  return {
+    /** Returns undefined for a type that the table lacks. */
+    kindOf: (op: Fields) => shapes.get(op.type)?.kind,
+    /** Whether this is a valid operation of this kind. */
+    isValid(op: Fields, kind: OperationShape['kind']): boolean {
+      const shape = shapes.get(op.type);
+      return shape?.kind === kind && shape.isValid(op);
+    },
+  };
+}

@@ -213,7 +213,8 @@ export class ReplicaCluster {
     const replica = this.#replicas.get(dest);
     const body = JSON.parse(text) as Body;
     const message = peerMessage(src, body, keyValueProtocol('lww-kv'));
-    if (message === null) throw new Error(`${src} has sent what ${dest} cannot read: ${text.slice(0, 500)}`);
+    if (typeof message === 'string')
+      throw new Error(`${dest} cannot read ${text.slice(0, 500)} from ${src}: ${message}`);
     if (replica === undefined) return;
     replica.deliver([message]);
     replica.endTurn();

@@ -110,7 +110,7 @@ describe('errors of a request, field by field', () => {
     ['{"type":"read","msg_id":1.5,"key":1}', `field "msg_id" must be ${id}, not 1.5`],
     ['{"type":"read","msg_id":9007199254740992}', `field "msg_id" must be ${id}, not 9007199254740992`],
     ['{"type":"read","msg_id":"7","key":1}', `field "msg_id" must be ${id}, not "7"`],
-  ])('%.80s', (body, text) => {
+  ])('case %#: $1', (body, text) => {
     expect(fromText(body)).toMatchObject({
       type: 'invalid.received',
       client: 'c1',
@@ -145,7 +145,7 @@ describe('errors of a request, field by field', () => {
       'field "remove" must be a list of nodes that neither "add" nor "learners" names, not an array of 2',
     ],
     ['{"type":"change_members","add":["n4"],"if_index":-1}', `field "if_index" must be ${id}, not -1`],
-  ])('%.80s', (body, text) => {
+  ])('case %#: $1', (body, text) => {
     expect(fromText(body)).toMatchObject({ type: 'invalid.received', code: 12, text });
   });
 
@@ -181,7 +181,7 @@ describe('errors of a request, field by field', () => {
       `field "node_ids[1]" must be ${name}, not an object`,
     ],
     ['{"type":"init","msg_id":-4,"node_id":"n1","node_ids":["n1"]}', `field "msg_id" must be ${id}, not -4`],
-  ])('%.80s', (body, text) => {
+  ])('case %#: $1', (body, text) => {
     expect(fromText(body)).toMatchObject({ type: 'init.malformed', client: 'c1', dest: 'n1', text });
   });
 
@@ -233,7 +233,7 @@ describe('lines that are not messages', () => {
       '"body.msg_id" must be an integer from 0 to 9007199254740991, not Infinity',
     ],
     ['['.repeat(2_000_000), 'nested deeper than 1000000 levels'],
-  ])('%.60s', (text, problem) => {
+  ])('case %#: $1', (text, problem) => {
     const decoded = read(text);
     expect(decoded).toMatchObject({ type: 'garbage' });
     expect(decoded.type === 'garbage' && decoded.warning).toContain(`ignored a line (${problem}): "`);
@@ -478,7 +478,7 @@ describe('messages between nodes', () => {
 
   it.each(spoiled)('$type with a wrong $path is rejected', ({ body }) => {
     const decoded = read(JSON.stringify({ src: 'n1', dest: 'n2', body }));
-    expect(decoded).toMatchObject({ type: 'peer', message: null });
+    expect(decoded).toMatchObject({ type: 'peer', message: expect.any(String) });
   });
 
   const lacking = PEER_MESSAGES.flatMap((message) => {
@@ -500,7 +500,7 @@ describe('messages between nodes', () => {
 
   it.each(lacking)('$type without $path is rejected', ({ body }) => {
     const decoded = read(JSON.stringify({ src: 'n1', dest: 'n2', body }));
-    expect(decoded).toMatchObject({ type: 'peer', message: null });
+    expect(decoded).toMatchObject({ type: 'peer', message: expect.any(String) });
   });
 
   it.each([
@@ -511,7 +511,7 @@ describe('messages between nodes', () => {
     const entry = { term: 4, op: { type: 'members', membership }, origin: null, number: 0, bytes: 90 };
     const body = { type: 'append.request', term: 4, prevIndex: 0, prevTerm: 0, commitIndex: 0, round: 0 };
     const decoded = read(JSON.stringify({ src: 'n1', dest: 'n2', body: { ...body, entries: [entry] } }));
-    expect(decoded).toMatchObject({ type: 'peer', message: null });
+    expect(decoded).toMatchObject({ type: 'peer', message: expect.any(String) });
   });
 
   it.each([
@@ -532,7 +532,10 @@ describe('messages between nodes', () => {
         }),
       );
     expect(proposing([entry])).toMatchObject({ type: 'peer', message: { entries: [entry] } });
-    expect(proposing([entry, { ...entry, ...wrong }])).toMatchObject({ type: 'peer', message: null });
+    expect(proposing([entry, { ...entry, ...wrong }])).toMatchObject({
+      type: 'peer',
+      message: expect.any(String),
+    });
   });
 
   it('a read with another origin than its sender is rejected', () => {
@@ -542,13 +545,13 @@ describe('messages between nodes', () => {
       return read(JSON.stringify({ src: 'n1', dest: 'n2', body }));
     };
     expect(reading('n1')).toMatchObject({ type: 'peer', message: { reads: [{ number: 5 }] } });
-    expect(reading('n9')).toMatchObject({ type: 'peer', message: null });
+    expect(reading('n9')).toMatchObject({ type: 'peer', message: expect.any(String) });
   });
 
   it('rejects a value that is too deep to be encoded again', () => {
     const entry = `{"term":1,"op":{"type":"write","key":1,"value":${nested(100_000)}},"origin":null,"number":0,"bytes":9}`;
     const body = `{"type":"append.request","term":1,"prevIndex":0,"prevTerm":0,"entries":[${entry}],"commitIndex":0,"round":0}`;
-    expect(fromText(body)).toMatchObject({ type: 'peer', message: null });
+    expect(fromText(body)).toMatchObject({ type: 'peer', message: expect.any(String) });
   });
 
   it('is an unknown type from a client', () => {

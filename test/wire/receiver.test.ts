@@ -87,7 +87,7 @@ describe('senders that count as nodes', () => {
     expect(receive(met('evil'))).toMatchObject([{ type: 'invalid.received', code: 10 }]);
     warnings.length = 0;
     expect(receive(met('n2'))).toEqual([]);
-    expect(warnings).toEqual(['ignored a malformed gossip.push from "n2"']);
+    expect(warnings).toEqual(['ignored a malformed gossip.push from "n2": field "to" is missing']);
   });
 
   it('never the receiver itself, also after a second init with another name', () => {
@@ -101,7 +101,34 @@ describe('senders that count as nodes', () => {
     expect(
       receive(line('n2', { type: 'vote.response', msg_id: 3, term: -1, granted: true, cluster })),
     ).toEqual([]);
-    expect(warnings).toEqual(['ignored a malformed vote.response from "n2"']);
+    expect(warnings).toEqual(['ignored a malformed vote.response from "n2": field "term" is invalid']);
+  });
+
+  const entryWith = (op: object | null) => ({ term: 1, op, origin: null, number: 0, bytes: 1 });
+
+  it.each([
+    {
+      body: {
+        type: 'append.request',
+        prevIndex: 0,
+        prevTerm: 0,
+        entries: [entryWith(null), entryWith({ type: 'swap' })],
+      },
+      part: 'field "entries[1]", with the operation "swap", is invalid',
+    },
+    {
+      body: {
+        type: 'forward.response',
+        incarnation: 1,
+        outcomes: [{ number: 1, index: 1, outcome: { type: 'swap_ok' } }],
+      },
+      part: 'field "outcomes[0]", with the outcome "swap_ok", is invalid',
+    },
+    { body: { type: 'gossip.stored' }, part: 'the nodes of lin-kv do not send that type' },
+  ])('the warning names the malformed part: $part', ({ body, part }) => {
+    const { receive, warnings } = start();
+    receive(line('n2', { ...body, term: 1, cluster }));
+    expect(warnings).toEqual([`ignored a malformed ${body.type} from "n2": ${part}`]);
   });
 });
 

@@ -11,7 +11,7 @@ import { ERROR } from '../../../machines/error-codes.ts';
 import { isGossip, itemId, type Metadata } from '../../../machines/gossip/messages.ts';
 import { canonical, type Json } from '../../../machines/json.ts';
 import type { ClientRequest, ClientResponse, NodeMessage } from '../../../machines/maelstrom/events.ts';
-import type { NodeOperation, NodeOutcome } from '../../../machines/operations.ts';
+import type { NodeOutcome } from '../../../machines/operations.ts';
 import { includes } from '../../../machines/register/lineage.ts';
 import type { LwwEntry } from '../../../machines/register/lww-entry.ts';
 import { contextOf, eventOf, type Versions } from '../../../machines/register/versions.ts';
@@ -476,7 +476,7 @@ export class ConflictStoreReplica implements Replica {
 
   /** Applies a request at once. Unlike `submit`, it sends no response, and its outcome may not be durable yet. */
   execute({ client, op: opaque, bytes }: ClientRequest): NodeOutcome {
-    const op = opaque as NodeOperation;
+    const op = opaque as StoreOperation;
     switch (op.type) {
       case 'set_mode':
         this.#mode = op.mode;
@@ -499,7 +499,8 @@ export class ConflictStoreReplica implements Replica {
       case 'vv_read':
         return this.#readSiblings('vv_read_ok', op.key);
       default:
-        throw new Error(`a request of type ${op.type} does not belong to this workload`);
+        op satisfies never;
+        throw new Error(`a request of type ${opaque.type} does not belong to this workload`);
     }
   }
 

@@ -47,8 +47,8 @@ export class PeerWire {
           ? decode(text, bytes, this.#protocol)
           : decodeMessage(unpackMessage(packed), bytes, text, this.#protocol);
       if (decoded.type !== 'peer' || decoded.src !== from) continue;
-      if (decoded.message === null) {
-        this.#reportUnreadable(decoded.messageType, from);
+      if (typeof decoded.message === 'string') {
+        this.#reportUnreadable(decoded.messageType, from, decoded.message);
         continue;
       }
       for (const tracer of this.tracers) {
@@ -74,13 +74,14 @@ export class PeerWire {
    * Warns about a message that cannot be decoded. The sender retries it forever, so the warning is emitted only once
    * per sender and message type.
    */
-  #reportUnreadable(type: string, from: string): void {
+  #reportUnreadable(type: string, from: string, fault: string): void {
     const [what, sender] = [type === 'snapshot.request' ? 'a snapshot' : type, JSON.stringify(from)];
+    const subject = `${what} from ${sender}`;
+    if (this.#reported.has(subject)) return;
+    this.#reported.add(subject);
     const text =
-      `ignored ${what} from ${sender}, because this node cannot read it. This node reads up to storage format ${FORMAT}. ` +
+      `ignored ${subject}, because this node cannot read it: ${fault}. This node reads up to storage format ${FORMAT}. ` +
       `If ${sender} runs a later version of actorum, upgrade this node`;
-    if (this.#reported.has(text)) return;
-    this.#reported.add(text);
     emit(this.#streams.notices, { kind: 'unreadable message', text });
   }
 }

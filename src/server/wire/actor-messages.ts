@@ -1,7 +1,8 @@
 import * as v from 'valibot';
 import { fromJson, withoutTypes } from '../../../machines/json.ts';
 import type { Opaque } from '../../../machines/operations.ts';
-import { ADMIN_OPERATIONS, INDEX, NAME, type Protocol } from '../../wire/messages.ts';
+import { INDEX, NAME } from '../../wire/field-schemas.ts';
+import { ADMIN_OPERATIONS, type Protocol } from '../../wire/messages.ts';
 import type { ClientOperation, ClientOutcome } from './operations.ts';
 import { servedProtocol } from './served-shapes.ts';
 

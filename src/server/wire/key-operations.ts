@@ -1,4 +1,6 @@
-import { isLeaseId, isRegisterWrite, isWritable } from '../../wire/key-shapes.ts';
+import { isLeaseId, isWritable } from '../../wire/key-shapes.ts';
+import { REGISTER_OPERATIONS } from '../../wire/register-operations.ts';
+import type { OperationShape } from '../../wire/state-machine-shapes.ts';
 import {
   type Fields,
   isCount,
@@ -8,6 +10,7 @@ import {
   MAX_LEVELS,
   storageFault,
 } from '../../wire/values.ts';
+import type { KeyOperation } from './operations.ts';
 import { COUNTERS, OPERATORS } from './transactions.ts';
 
 /** The shapes of transactions, leases and the other operations on keys in log entries. */
@@ -86,31 +89,22 @@ function isOneOf(value: unknown, allowed: readonly unknown[]): boolean {
   return allowed.includes(value);
 }
 
-/** Whether this is an operation on keys or leases that goes through the log. */
-export function isKeyOperation(op: Fields): boolean {
-  if (!isCount(op.nowMs ?? 0) || !isCount(op.leaderDueMs ?? 0) || !isCount(op.deletionLimit ?? 0))
-    return false;
-  switch (op.type) {
-    case 'write':
-    case 'cas':
-      return isRegisterWrite(op);
-    case 'delete':
-      return isStorable(op.key);
-    case 'txn':
-      // The check is recursive, so the depth is checked first.
-      return storageFault(op, MAX_LEVELS + 8) === null && isStep(op);
-    case 'compact':
-      return op.revision === 'all' || Number.isSafeInteger(op.revision);
-    case 'purge':
-      return isCount(op.from);
-    case 'lease':
-      return isLeaseId(op.id) && isLeaseAction(op);
-    case 'renew_leases':
-      return Array.isArray(op.ids) && op.ids.every(isLeaseId);
-    default:
-      return false;
-  }
-}
+/** The shape of each operation on keys or leases. An operation without an entry does not compile. */
+export const KEY_OPERATIONS: { readonly [Type in KeyOperation['type']]: OperationShape } = {
+  ...REGISTER_OPERATIONS,
+  delete: { kind: 'command', isValid: ({ key }) => isStorable(key) },
+  // The check of the steps is recursive, so the depth is checked first.
+  txn: { kind: 'command', isValid: (op) => storageFault(op, MAX_LEVELS + 8) === null && isStep(op) },
+  compact: {
+    kind: 'command',
+    isValid: ({ revision }) => revision === 'all' || Number.isSafeInteger(revision),
+  },
+  purge: { kind: 'command', isValid: ({ from }) => isCount(from) },
+  lease: { kind: 'command', isValid: (op) => isLeaseId(op.id) && isLeaseAction(op) },
+  renew_leases: { kind: 'command', isValid: ({ ids }) => isListOf(ids, isLeaseId) },
+  keep_alive: { kind: 'query', isValid: ({ ids }) => isListOf(ids, isLeaseId) },
+  read_lease: { kind: 'query', isValid: ({ id }) => isLeaseId(id) },
+};
 
 function isLeaseAction({ action, ttlMs, owner = '' }: Fields): boolean {
   if (action === 'grant') return isCount(ttlMs) && typeof owner === 'string';

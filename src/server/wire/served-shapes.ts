@@ -1,9 +1,15 @@
+import type { AdminOutcome } from '../../../machines/raft/admin.ts';
 import { isRequestType, REQUESTS } from '../../../machines/server/actor-requests.ts';
 import type { Workload } from '../../../machines/workloads.ts';
 import { isLeaseId } from '../../wire/key-shapes.ts';
 import { keyValueProtocol, type Protocol } from '../../wire/messages.ts';
 import { isOutcome } from '../../wire/peer-messages.ts';
-import { REGISTER_SHAPES, type StateMachineShapes } from '../../wire/state-machine-shapes.ts';
+import { REGISTER_SHAPES } from '../../wire/register-operations.ts';
+import {
+  indexOperations,
+  type OperationShape,
+  type StateMachineShapes,
+} from '../../wire/state-machine-shapes.ts';
 import {
   type Fields,
   isCount,
@@ -14,17 +20,59 @@ import {
   isText,
 } from '../../wire/values.ts';
 import { isTextDelta } from './delta.ts';
-import { isKeyOperation } from './key-operations.ts';
-import { SCRUB, SCRUB_OK } from './operations.ts';
+import { KEY_OPERATIONS } from './key-operations.ts';
+import { type LoggedOperation, type Outcome, SCRUB, SCRUB_OK, type UnloggedOperation } from './operations.ts';
 import { isEncodedRow, isOutboxMessage, isRestoreOperation, SERVED_ITEMS } from './state-items.ts';
+
+/** The commands and queries of `ServedState`. An operation without an entry does not compile. */
+export const servedOperations = indexOperations({
+  ...KEY_OPERATIONS,
+  expire_keys: { kind: 'command', isValid: ({ minute }) => isOptionalCount(minute) },
+  [SCRUB]: { kind: 'command', isValid: () => true },
+  restore: { kind: 'command', isValid: isRestoreOperation },
+  read_actor: { kind: 'query', isValid: isActor },
+} satisfies { readonly [Type in (LoggedOperation | UnloggedOperation)['type']]: OperationShape });
+
+/** The outcomes that Raft does not validate itself. */
+type OwnOutcome = Exclude<Outcome, AdminOutcome | { type: 'error' }>;
+
+const hasNoFields = () => true;
+
+/** The check of each outcome, by its type. An outcome without a check does not compile. */
+const OUTCOME_CHECKS: ReadonlyMap<unknown, (outcome: Fields) => boolean> = new Map(
+  Object.entries({
+    read_ok: REGISTER_SHAPES.isOutcome,
+    write_ok: hasNoFields,
+    cas_ok: hasNoFields,
+    delete_ok: hasNoFields,
+    txn_ok: ({ result }) => isText(result),
+    lease_ok: ({ id, ttlMs, revision }) => isLeaseId(id) && isCount(ttlMs) && isCount(revision),
+    renew_leases_ok: ({ ttlsMs }) => isListOf(ttlsMs, isCount),
+    keep_alive_ok: ({ ttlsMs }) => isListOf(ttlsMs, (ttlMs) => isNullOr(ttlMs, isCount)),
+    read_lease_ok: ({ ttlMs, remainingMs }) => isCount(ttlMs) && isCount(remainingMs),
+    compact_ok: hasNoFields,
+    purge_ok: ({ next }) => isNullOr(next, isCount),
+    expire_keys_ok: hasNoFields,
+    [SCRUB_OK]: hasNoFields,
+    restore_ok: hasNoFields,
+    step_attempt: ({ kind }) => isText(kind),
+    send_ok: ({ view, emitted }) => isText(view) && isText(emitted),
+    read_actor_ok: ({ view, accepts, details, written }) =>
+      isNullOr(view, isText) &&
+      isListOf(accepts, isText) &&
+      isText(details ?? '') &&
+      isOptionalCount(written),
+  } satisfies { readonly [Type in OwnOutcome['type']]: (outcome: Fields) => boolean }),
+);
 
 /** The shapes of `ServedState`. They include those of a Maelstrom node. */
 export const SERVED_SHAPES: StateMachineShapes = {
-  isClientCommand,
+  isClientCommand: (op) =>
+    hasValidConditions(op) && hasValidStamps(op) && servedOperations.isValid(op, 'command'),
   isLeaderCommand,
-  isQuery,
+  isQuery: (op) => servedOperations.isValid(op, 'query'),
   isCall,
-  isOutcome: isServedOutcome,
+  isOutcome: (outcome) => OUTCOME_CHECKS.get(outcome.type)?.(outcome) ?? false,
   items: SERVED_ITEMS,
 };
 
@@ -33,23 +81,10 @@ export function servedProtocol(workload: Workload = 'lin-kv'): Protocol {
   return { ...keyValueProtocol(workload), shapes: SERVED_SHAPES };
 }
 
-function isClientCommand(op: Fields): boolean {
-  if (op.type === 'restore') return isRestoreOperation(op);
-  if (op.type === SCRUB) return true;
-  if (op.type === 'expire_keys') return isOptionalCount(op.minute);
-  return hasValidConditions(op) && isKeyOperation(op);
-}
-
 function isLeaderCommand(op: Fields): boolean {
   if (op.type === 'commit') return isActorChange(op);
   if (op.type === 'recovery' && op.action === 'renumberActor') return isText(op.name);
   return REGISTER_SHAPES.isLeaderCommand(op);
-}
-
-function isQuery(op: Fields): boolean {
-  if (op.type === 'read_lease') return isLeaseId(op.id);
-  if (op.type === 'keep_alive') return isListOf(op.ids, isLeaseId);
-  return op.type === 'read_actor' ? isActor(op) : REGISTER_SHAPES.isQuery(op);
 }
 
 /** A request for a durable actor. */
@@ -60,40 +95,8 @@ function isCall(op: Fields): boolean {
   return op[payload.field] === undefined ? !payload.isRequired : isText(op[payload.field]);
 }
 
-function isServedOutcome(value: Fields): boolean {
-  switch (value.type) {
-    case 'step_attempt':
-      return isText(value.kind);
-    case 'send_ok':
-      return isText(value.view) && isText(value.emitted);
-    case 'read_actor_ok':
-      return (
-        isNullOr(value.view, isText) &&
-        isListOf(value.accepts, isText) &&
-        isText(value.details ?? '') &&
-        isOptionalCount(value.written)
-      );
-    case 'txn_ok':
-      return isText(value.result);
-    case 'lease_ok':
-      return isLeaseId(value.id) && isCount(value.ttlMs) && isCount(value.revision);
-    case 'renew_leases_ok':
-      return isListOf(value.ttlsMs, isCount);
-    case 'keep_alive_ok':
-      return isListOf(value.ttlsMs, (ttlMs) => isNullOr(ttlMs, isCount));
-    case 'read_lease_ok':
-      return isCount(value.ttlMs) && isCount(value.remainingMs);
-    case 'purge_ok':
-      return isNullOr(value.next, isCount);
-    case 'compact_ok':
-    case 'delete_ok':
-    case 'expire_keys_ok':
-    case SCRUB_OK:
-    case 'restore_ok':
-      return true;
-    default:
-      return REGISTER_SHAPES.isOutcome(value);
-  }
+function hasValidStamps({ nowMs, leaderDueMs, deletionLimit }: Fields): boolean {
+  return isCount(nowMs ?? 0) && isCount(leaderDueMs ?? 0) && isCount(deletionLimit ?? 0);
 }
 
 function hasValidConditions({ ifIndex, idempotencyKey }: Fields): boolean {

@@ -21,7 +21,7 @@ import { NO_CREDENTIALS } from '../../../src/server/http/credential-files.ts';
 import type { Limits } from '../../../src/server/http/limits.ts';
 import { startNode } from '../../../src/server/index.ts';
 import { constant } from '../../../src/server/util/live.ts';
-import { isKeyOperation } from '../../../src/server/wire/key-operations.ts';
+import { SERVED_SHAPES } from '../../../src/server/wire/served-shapes.ts';
 import { type Certificate, createAuthority } from '../../support/certificates.ts';
 import { runCommand } from '../../support/command.ts';
 import { freePorts } from '../../support/ports.ts';
@@ -221,7 +221,7 @@ describe('limits', () => {
     });
     expect((await client.post('kv/txn', nest(128))).succeeded).toBe(true);
     expect((await client.post('kv/txn', nest(129))).message).toMatch('too many operations');
-    expect(node.requests.map((op) => isKeyOperation(op))).toEqual([true]);
+    expect(node.requests.map((op) => SERVED_SHAPES.isClientCommand(op))).toEqual([true]);
   });
 
   it('reject calls beyond the in-flight limit and the rate limit', async () => {

@@ -25,7 +25,7 @@ const sending = (item: unknown) => ({
   round: 0,
 });
 const accepts = (protocol: Protocol, body: { type: string }) =>
-  peerMessage('n2', { ...body }, protocol) !== null;
+  typeof peerMessage('n2', { ...body }, protocol) !== 'string';
 
 it.each([
   ['a deletion', proposing({ type: 'delete', key: 'a' })],

@@ -12,7 +12,7 @@ import type { ActorStep } from '../../../runtime/chart-actor.ts';
 import { StorageError } from '../../../storage/storage-error.ts';
 import type { Sliced } from '../../../util/sliced.ts';
 import { encodeKey } from '../../../wire/key-item.ts';
-import { isPlainWrite } from '../../../wire/key-shapes.ts';
+import { isPlainCommand, registerOperations } from '../../../wire/register-operations.ts';
 import { findItemShape, REGISTER_ITEMS } from '../../../wire/state-items.ts';
 import { applyRecovery, type RecoveryOperation } from '../disaster-recovery.ts';
 import { readRestoreStatus } from '../restore-status.ts';
@@ -46,16 +46,15 @@ export class RegisterStore implements CheckableStateMachine {
     return this.keyTable.changedBytes;
   }
 
-  kindOf({ type }: Opaque): OperationKind | undefined {
-    if (type === 'read') return 'query';
-    return type === 'write' || type === 'cas' ? 'command' : undefined;
+  kindOf(op: Opaque): OperationKind | undefined {
+    return registerOperations.kindOf(op);
   }
 
   // biome-ignore lint/correctness/useYield: a command changes one key, so it needs no pause.
   *apply(command: Opaque | null, index: number): Sliced<CommandResult | null> {
     this.revision = index + this.#revisionOffset;
     if (command === null) return null;
-    if (isPlainWrite(command)) return { index: this.revision, outcome: this.#write(command) };
+    if (isPlainCommand(command)) return { index: this.revision, outcome: this.#write(command) };
     if (command.type !== 'recovery' || (command.action !== 'skip' && command.action !== 'renumberKey'))
       throw this.#refuseServerData(`log entry ${index}`);
     applyRecovery(this.items, this.keyTable, command as RecoveryOperation, this.revision);
@@ -100,7 +99,7 @@ export class RegisterStore implements CheckableStateMachine {
     this.keyTable.validate();
   }
 
-  /** Sends an operation to its register, and stores the new state. */
+  /** Sends an operation to its register, and stores the new state. It takes only operations that leave a value. */
   #write(op: WriteOperation | CasOperation): NodeOutcome {
     const name = nameOfKey(op.key);
     const before = this.keyTable.find(name);

@@ -1,10 +1,10 @@
 import { ERROR } from '../../../../machines/error-codes.ts';
 import type { Snapshots } from '../../../../machines/raft/context.ts';
-import { isRequestType, REQUESTS } from '../../../../machines/server/actor-requests.ts';
+import { REQUESTS } from '../../../../machines/server/actor-requests.ts';
 import type { Timers } from '../../../runtime/ports.ts';
 import type { DiskUse } from '../../../storage/files/disk-space.ts';
 import type { StoreResponse } from '../../actors/actor-service.ts';
-import { type ClientOperation, isForOwner } from '../../wire/operations.ts';
+import { type ClientOperation, isForOwner, type LoggedOperation, SCRUB } from '../../wire/operations.ts';
 import { listSteps } from '../../wire/transactions.ts';
 import { describeFullDisk } from '../disk-watch.ts';
 import type { KeyStore } from './keys/key-store.ts';
@@ -20,8 +20,6 @@ const MAX_WAIT_MS = 5000;
 /** The total size of the requests that may wait. */
 const MAX_WAITING_BYTES = 64 * 1024 * 1024;
 
-const GROWING: ReadonlySet<string> = new Set<ClientOperation['type']>(['write', 'cas']);
-
 export type MemberDisk = { readonly id: string; readonly disk: DiskUse };
 type Waiting = {
   readonly sinceMs: number;
@@ -32,22 +30,36 @@ type Waiting = {
   readonly done: (response: StoreResponse) => void;
 };
 
+/** Whether each command can increase the size of the stored data. A command without an entry does not compile. */
+const GROWTH_RULES: ReadonlyMap<string, unknown> = new Map(
+  Object.entries({
+    write: true,
+    cas: true,
+    // What a transaction reads is stored under its idempotency key.
+    txn: (op) =>
+      listSteps(op).some(({ type }) => type === 'put' || (type === 'get' && op.idempotencyKey !== undefined)),
+    lease: ({ action }) => action === 'grant',
+    restore: ({ action }) => action === 'load',
+    delete: false,
+    renew_leases: false,
+    compact: false,
+    purge: false,
+    expire_keys: false,
+    [SCRUB]: false,
+  } satisfies { readonly [Op in LoggedOperation as Op['type']]: boolean | ((op: Op) => boolean) }),
+);
+
 /** Whether an operation can increase the size of the stored data. */
 export function canGrow(op: ClientOperation): boolean {
-  if (isRequestType(op.type)) return REQUESTS[op.type].canGrow;
-  // What a transaction reads is stored under its idempotency key.
-  if (op.type === 'txn')
-    return listSteps(op).some(
-      ({ type }) => type === 'put' || (type === 'get' && op.idempotencyKey !== undefined),
-    );
-  if (op.type === 'lease') return op.action === 'grant';
-  return op.type === 'restore' ? op.action === 'load' : GROWING.has(op.type);
+  if (isForOwner(op)) return REQUESTS[op.type].canGrow;
+  const rule = GROWTH_RULES.get(op.type) as boolean | ((op: ClientOperation) => boolean) | undefined;
+  return typeof rule === 'function' ? rule(op) : rule === true;
 }
 
 /** A key with a lease also changes a page of the lease table. */
 function countChangedPages(op: ClientOperation): number {
   if (op.type !== 'txn')
-    return Number(GROWING.has(op.type)) + Number(op.type === 'write' && op.lease != null);
+    return Number(op.type === 'write' || op.type === 'cas') + Number(op.type === 'write' && op.lease != null);
   const puts = listSteps(op).filter((step) => step.type === 'put');
   return puts.length + puts.filter(({ lease }) => lease !== null).length;
 }

@@ -37,6 +37,7 @@ import {
   type Stamps,
   type UnloggedOperation,
 } from '../../../wire/operations.ts';
+import { servedOperations } from '../../../wire/served-shapes.ts';
 import { listSteps } from '../../../wire/transactions.ts';
 import { HISTORY_BYTES } from '../keys/history.ts';
 import { KeyStore } from '../keys/key-store.ts';
@@ -60,26 +61,6 @@ export const HASHED_PREFIXES = [
 
 /** The read cache's share of a small heap. Parsed values can take eight times the size that it counts. */
 const CACHE_HEAP_SHARE = 1 / 32;
-
-const KINDS: ReadonlyMap<string, OperationKind> = new Map(
-  Object.entries({
-    write: 'command',
-    cas: 'command',
-    delete: 'command',
-    txn: 'command',
-    lease: 'command',
-    renew_leases: 'command',
-    compact: 'command',
-    purge: 'command',
-    expire_keys: 'command',
-    [SCRUB]: 'command',
-    restore: 'command',
-    read: 'query',
-    read_lease: 'query',
-    keep_alive: 'query',
-    read_actor: 'query',
-  } satisfies Record<LoggedOperation['type'], 'command'> & Record<UnloggedOperation['type'], 'query'>),
-);
 
 const NO_ACTORS_ERROR = {
   type: 'error',
@@ -161,7 +142,7 @@ export class ServedState implements CheckableStateMachine {
   }
 
   kindOf(op: ClientOperation): OperationKind | undefined {
-    return KINDS.get(op.type) ?? (isForOwner(op) ? 'call' : undefined);
+    return servedOperations.kindOf(op) ?? (isForOwner(op) ? 'call' : undefined);
   }
 
   *apply(command: ServedCommand | null, index: number, term: number): Sliced<CommandResult | null> {

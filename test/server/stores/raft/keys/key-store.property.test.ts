@@ -5,8 +5,8 @@ import { INLINE_BYTES } from '../../../../../src/replica/raft/registers/key-item
 import { keyOfName, nameOfKey } from '../../../../../src/replica/raft/registers/key-registers.ts';
 import type { KeyChange } from '../../../../../src/server/stores/raft/keys/history.ts';
 import { planRecovery } from '../../../../../src/server/stores/raft/state/recovery-plan.ts';
-import { isKeyOperation } from '../../../../../src/server/wire/key-operations.ts';
 import type { LoggedOperation } from '../../../../../src/server/wire/operations.ts';
+import { SERVED_SHAPES } from '../../../../../src/server/wire/served-shapes.ts';
 import { SERVED_ITEMS } from '../../../../../src/server/wire/state-items.ts';
 import { type TransactionStep, transactionOf } from '../../../../../src/server/wire/transactions.ts';
 import { VolatileDisk } from '../../../../../src/storage/volatile-disk.ts';
@@ -81,7 +81,7 @@ it('the key history keeps all recent changes within its size limit, and is uncha
       .open(ALL, 0, { needsPrevious: true, isReady: () => true, send, onCompacted: expect.unreachable })
       .resume();
     for (const [op, restarts] of entries) {
-      expect(isKeyOperation(op)).toBe(true);
+      expect(SERVED_SHAPES.isClientCommand(op)).toBe(true);
       const outcome = apply(steady, op);
       expect(apply(restarted, op)).toEqual(outcome);
       restarted.stateMachine.keys.validate();
