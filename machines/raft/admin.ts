@@ -1,16 +1,16 @@
 import type { Membership } from './types.ts';
 
-/** Asks for the members of the cluster, and how much of the log each of them has. */
+/** An operator's request for the members of the cluster, and for how much of the log each of them has. */
 export type MembersOperation = {
   readonly type: 'members';
   /**
-   * The receiving node responds at once, from what it knows. Otherwise the leader responds, after a majority has
-   * confirmed that it leads.
+   * If true, the receiving node responds at once from its own state, which may be stale. Otherwise the leader responds,
+   * after a majority has confirmed that it still leads.
    */
   readonly local: boolean;
 };
 
-/** Changes the members of the cluster. The lists are sorted, and no node is in two of them. */
+/** An operator's request to change the members of the cluster. The lists are sorted, and no node is in two of them. */
 export type ChangeMembersOperation = {
   readonly type: 'change_members';
   /** Learners that become voters. */
@@ -22,10 +22,13 @@ export type ChangeMembersOperation = {
   readonly ifIndex: number | null;
 };
 
-/** Makes another node the leader. */
+/** An operator's request to make the node `to` the leader. */
 export type TransferLeadershipOperation = { readonly type: 'transfer_leadership'; readonly to: string };
 
-/** Requests that a node sends to a leader only once, because the leader could not detect a copy in time. */
+/**
+ * These are the requests that a node forwards to the leader only once, and never retries. They take effect before any
+ * log entry is applied, so the deduplication of applied entries would come too late for them.
+ */
 export type AtMostOnceOperation = ChangeMembersOperation | TransferLeadershipOperation;
 
 /** The requests of operators. */
@@ -39,9 +42,12 @@ export type AdminOutcome =
       readonly leader: string | null;
       /** The index of the log entry with this membership. */
       readonly index: number;
-      /** The last index that each member has, as far as the leader knows; empty if this node does not lead. */
+      /** The match index of each member, as far as the leader knows. It is empty if this node is not the leader. */
       readonly match: { readonly [node: string]: number };
-      /** Members that have lost log entries and do not count now, as far as this node knows; left out for none. */
+      /**
+       * The members that have lost log entries, and do not count towards a quorum until they have caught up. The list
+       * has those that this node knows of, and is left out if there are none.
+       */
       readonly recovering?: readonly string[];
     }
   | { readonly type: 'change_members_ok'; readonly membership: Membership; readonly index: number }

@@ -9,9 +9,12 @@ import { isLost } from './quorum.ts';
 import { isRecoverySettled, recoveringMembers } from './recovery.ts';
 import type { Membership, MembershipAt } from './types.ts';
 
-/** The reasons for which a leader refuses a change of members or a leadership transfer, as errors for the client. */
+/**
+ * This file decides whether a leader accepts a membership change or a leadership transfer, and words the error for the
+ * operator if it does not.
+ */
 
-/** More nodes would make every write slower. A request for more is probably a mistake. */
+/** The maximum number of voters and learners. Each member slows writes, so a request for more is probably a mistake. */
 export const MAX_MEMBERS = 50;
 
 /** Checks whether the leader can make a change of members now. Returns the first refusal, or null if it can. */
@@ -94,8 +97,8 @@ function checkNewMembership(membership: Membership, change: ChangeMembersOperati
 }
 
 /**
- * A voter that is far behind delays the cluster: commits may have to wait until it has caught up (thesis section
- * 4.2.1).
+ * Refuses to promote a learner that is silent, is recovering, or is too far behind the leader's log. As a voter it
+ * would delay commits until it had caught up (thesis section 4.2.1).
  */
 function checkLearnersAreCaughtUp(
   context: RaftContext,
@@ -107,7 +110,7 @@ function checkLearnersAreCaughtUp(
     if (!membership.learners.includes(node) || learner === undefined) continue;
     if (!learner.active)
       return refuseTemporarily(`${node} does not respond to the leader, so it cannot become a voter now`);
-    // A voter that may not vote could leave the cluster without a majority.
+    // A recovering node does not vote, so promoting it could leave the cluster without a majority.
     if (!isRecoverySettled(learner.recovery))
       return refuseTemporarily(`${node} cannot vote yet; it does not have the whole log of its cluster`);
     const requiredIndex = Math.max(
@@ -123,9 +126,9 @@ function checkLearnersAreCaughtUp(
 }
 
 /**
- * New voters take effect as soon as the leader appends their entry. If no majority of them were available, the cluster
- * could commit nothing, not even a change that undoes this one, and a recovering voter could never be readmitted. etcd
- * has the same rule (`--strict-reconfig-check`).
+ * Refuses a change unless a majority of the new voters is available. The new voters take effect as soon as the leader
+ * appends their entry. Without a majority of them, the cluster could commit nothing, not even a change that undoes this
+ * one, and a recovering voter could never be readmitted. etcd has the same rule (`--strict-reconfig-check`).
  */
 function checkNewMajority(context: RaftContext, change: ChangeMembersOperation): ErrorOutcome | null {
   const newMembership = changeMembership(context.membership, change);

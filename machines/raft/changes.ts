@@ -13,18 +13,18 @@ import { endedSnapshots } from './snapshot-sender.ts';
 import type { Membership, Requester } from './types.ts';
 
 /**
- * How a leader changes the members of the cluster (thesis chapter 4): one change at a time, and by joint consensus if
- * voters change (section 4.3). The leader first has to commit an entry of its own term. Otherwise it could overlook
- * an unfinished change of an earlier leader (Ongaro's correction of 2015).
+ * This file has the leader's side of membership changes (thesis chapter 4). The leader makes one change at a time, and
+ * uses joint consensus if the voters change (section 4.3). It first has to commit an entry of its own term. Otherwise
+ * it could overlook an unfinished change of an earlier leader (Ongaro's correction of 2015).
  *
- * The end of the file has the transfer of the leadership (section 3.10).
+ * Leadership transfer (section 3.10) is at the end of the file.
  */
 
 type ContextPatch = Partial<RaftContext>;
 type ChangeEvent = EventOf<RaftEvent, 'change.requested'>;
 type TransferEvent = EventOf<RaftEvent, 'transfer.requested'>;
 
-/** Whether the request is for this term, and is not a duplicate of one that the leader has already handled. */
+/** Whether an operator's request was sent to the leader of this term, and is not a duplicate of one already handled. */
 export function isNewRequest(
   { term, adminRequests }: RaftContext,
   { by }: ChangeEvent | TransferEvent,
@@ -52,7 +52,7 @@ function isUnchanged(membership: Membership, change: ChangeMembersOperation): bo
   return changeMembership(membership, change) === membership;
 }
 
-/** Records the request, so that copies of it are ignored. */
+/** Records the number of an operator's request, so that the leader ignores duplicates of it. */
 export function recordRequest(context: RaftContext, { by }: ChangeEvent | TransferEvent): ContextPatch {
   return { adminRequests: by === undefined ? context.adminRequests : withAdminRequest(context, by) };
 }
@@ -69,7 +69,10 @@ function requesterKey({ node, incarnation }: Requester): string {
   return `${incarnation} ${node}`;
 }
 
-/** Starts a change. The new membership takes effect at once; if voters change, jointly with the old one. */
+/**
+ * Starts a membership change by appending its entry to the log. The new membership takes effect at once, before it is
+ * committed. If the voters change, it is a joint membership of the old and the new voters.
+ */
 export function appendChange(context: RaftContext, event: ChangeEvent): ContextPatch {
   const { by, floor, change } = event;
   const { node, incarnation, number } = by;
@@ -90,8 +93,8 @@ export function appendChange(context: RaftContext, event: ChangeEvent): ContextP
 }
 
 /**
- * Queues a request that needs no change, because the members or the leader are already as requested. A deposed leader
- * could be wrong about that, so the response waits for a round of reads, which confirms that this node still leads.
+ * Queues an operator's request like a read, because the members or the leader are already as requested. A deposed
+ * leader could be wrong about that, so the response waits until a majority has confirmed that this node still leads.
  */
 export function queueConfirmation(context: RaftContext, event: ChangeEvent | TransferEvent): ContextPatch {
   const by = event.by!;
@@ -99,7 +102,7 @@ export function queueConfirmation(context: RaftContext, event: ChangeEvent | Tra
   const { reads } = context;
   const op: QueuedRead['op'] =
     event.type === 'change.requested' ? event.change : { type: 'transfer_leadership', to: event.to };
-  // The floor matters only for entries of the log.
+  // `floor` serves to deduplicate log entries. A read does not enter the log, so any value will do.
   const read: QueuedRead = { origin: { node, incarnation, floor: 0 }, number, op, needsRound: true };
   const waiting = [...reads.waiting, read];
   return {
@@ -124,6 +127,7 @@ export function isRemoved(context: RaftContext): boolean {
   return isChangeOver(context) && !isVoter(context.membership, context.settings.id);
 }
 
+/** Whether no membership change is in progress: the latest membership is committed, and is not a joint one. */
 function isChangeOver(context: RaftContext): boolean {
   return !isJoint(context.membership) && isMembershipCommitted(context);
 }
@@ -133,8 +137,9 @@ function isMembershipCommitted({ memberships, commitIndex }: RaftContext): boole
 }
 
 /**
- * Appends the membership without the outgoing voters, and ends the turn. The outgoing voters get this entry, too. So
- * they learn that they were removed, and do not start elections. The leader does not wait for them.
+ * Ends joint consensus: the leader appends a membership with only the new voters, and plans the messages of this turn.
+ * It sends the entry to the removed voters too, so that they learn of their removal and start no elections. It does not
+ * wait for their responses.
  */
 export function leaveJoint(context: RaftContext): ContextPatch {
   const { voters, learners } = context.membership;
@@ -147,31 +152,34 @@ export function leaveJoint(context: RaftContext): ContextPatch {
 }
 
 /**
- * The last turn of a removed leader: it sends the commit index to all, and asks the voter with the longest log to
- * start an election (thesis section 4.2.2).
+ * Plans the last messages of a leader that has been removed from the cluster. It sends the commit index to all
+ * followers, and chooses the voter with the longest log as its successor (thesis section 4.2.2).
  */
 export function planResignation(context: RaftContext): ContextPatch {
   const transferee = findLongestLog(context, context.membership.voters);
   return { ...planTurn({ ...context, ...markHeartbeat(context) }, false), transferee };
 }
 
-/** Responds with the reason for the refusal. */
+/** Responds to a membership change that the leader refuses, with the reason. */
 export function refuseChange(context: RaftContext, { by, change }: ChangeEvent): readonly RaftEffect[] {
   const refusal = validateChange(context, change);
   return refusal === null ? [] : [respondTo(context, by, refusal)];
 }
 
-/** Whether the request is new, and names this leader. */
+/** Whether this is a new request to transfer the leadership to the node that already has it. */
 export function isTransferToSelf(context: RaftContext, event: TransferEvent): boolean {
   return event.to === context.settings.id && isNewRequest(context, event);
 }
 
-/** Responds with the reason for the refusal. */
+/** Responds to a leadership transfer that the leader refuses, with the reason. */
 export function respondToTransfer(context: RaftContext, { by, to }: TransferEvent): readonly RaftEffect[] {
   return by === undefined ? [] : [respondTo(context, by, explainTransferRefusal(context, to))];
 }
 
-/** Whether the request is new, and for another voter. A recovering voter would not start the election. */
+/**
+ * Whether the leader may start this leadership transfer: the request is no duplicate, and its target is another voter.
+ * The target must not be recovering from lost entries, because such a node does not start an election.
+ */
 export function isTransferable(context: RaftContext, event: TransferEvent): boolean {
   const { to, by } = event;
   if (by !== undefined && !isNewRequest(context, event)) return false;
@@ -184,11 +192,13 @@ export function chooseTransferee(context: RaftContext, event: TransferEvent): Co
 }
 
 /**
- * Whether another node should lead, because this leader's disk is much slower than the others: it has confirmed nothing
- * since the last check of the quorum, and lacks an entry that was committed by then. A majority without this node has
- * everything that was written by then, so it can elect a successor quickly.
+ * Whether the leader should hand over because its own disk has stalled while the followers keep up. Both must hold:
  *
- * If the disks of a majority are slow, the leader stays. So nodes with slow disks do not hand over to each other.
+ * - Its disk has completed no write since the last quorum check, and lacks an entry that was committed by then.
+ * - A majority without the leader has stored everything that it had written by then, and so can elect a successor
+ *   quickly.
+ *
+ * If a majority has slow disks, the leader stays. Otherwise slow nodes would keep passing the leadership around.
  */
 export function hasStalledDisk(context: RaftContext): boolean {
   const { unconfirmed, durableIndex } = context.ownLog;
@@ -196,13 +206,15 @@ export function hasStalledDisk(context: RaftContext): boolean {
   return isQuorum(context.membership, (node) => isKeepingUp(context, node));
 }
 
-/** Transfers the leadership to the voter with the longest log among those that keep up. */
+/**
+ * Chooses a successor after the leader's disk has stalled: of the voters that keep up, the one with the longest log.
+ */
 export function chooseSuccessor(context: RaftContext): ContextPatch {
   const keepingUp = context.membership.voters.filter((node) => isKeepingUp(context, node));
   return { transferee: findLongestLog(context, keepingUp) };
 }
 
-/** Whether a follower has responded since the last check of the quorum, and has everything that was written by then. */
+/** Whether a follower has responded since the last quorum check, and has all entries written before that check. */
 function isKeepingUp({ progress, commitIndex, ownLog: { unconfirmed } }: RaftContext, node: string): boolean {
   const follower = Object.hasOwn(progress, node) ? progress[node] : undefined;
   if (follower?.active !== true || unconfirmed === null) return false;
@@ -226,7 +238,7 @@ function respondTo(
   return { type: 'request.settled', origin: { node, incarnation }, number, index: commitIndex, outcome };
 }
 
-/** Appends a membership, which takes effect at once. */
+/** Appends a membership entry to the log. The membership takes effect at once, before it is committed. */
 function appendMembership(
   context: RaftContext,
   membership: Membership,

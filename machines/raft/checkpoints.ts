@@ -6,18 +6,21 @@ import { membershipAt, sinceBase } from './membership.ts';
 import type { Checkpoint } from './types.ts';
 
 /**
- * Checkpoints and log compaction (paper section 7, thesis section 5.1). Every node takes its own checkpoints,
- * whatever its role. They are written in the background. When one is durable, the node truncates the beginning of its
- * log.
+ * This file decides when a node takes a checkpoint, and how much of its log it then compacts (paper section 7, thesis
+ * section 5.1). Every node takes its own checkpoints, whatever its role, and writes them in the background. When one is
+ * durable, the node truncates the beginning of its log.
  */
 
 type ContextPatch = Partial<RaftContext>;
 const NO_EFFECTS: readonly RaftEffect[] = [];
 
-/** The log may grow to this share of the state's size before a checkpoint (thesis section 5.1.2). */
+/** With a large state, a checkpoint is due when the log has grown by this share of the state (thesis section 5.1.2). */
 const LOG_SHARE = 1 / 4;
 
-/** Limits the number of retained entries, because each one takes a few bytes of memory even after it is evicted. */
+/**
+ * The maximum number of entries that a leader retains before its checkpoint for lagging followers. They are read from
+ * the disk, but each still needs a few bytes of memory for its placeholder.
+ */
 const MAX_RETAINED_ENTRIES = 1_000_000;
 
 /**
@@ -28,7 +31,10 @@ export function intervalFactor({ settings, snapshots }: Pick<RaftContext, 'setti
   return Math.max(1, (LOG_SHARE * snapshots.stateBytes) / settings.checkpointBytes);
 }
 
-/** The length of the log from the latest checkpoint to `index`, in multiples of the interval of a small state. */
+/**
+ * Measures the log between the latest checkpoint and `index` in checkpoint intervals. One interval is
+ * `checkpointEntries` entries or `checkpointBytes` bytes, whichever is reached first.
+ */
 export function countIntervals(
   { checkpointEntries, checkpointBytes }: RaftContext['settings'],
   { checkpoint, appliedBytes }: Snapshots,
@@ -38,7 +44,10 @@ export function countIntervals(
   return entries <= 0 ? 0 : Math.max(entries / checkpointEntries, appliedBytes / checkpointBytes);
 }
 
-/** Whether enough was applied since the latest checkpoint. Only one checkpoint is written at a time. */
+/**
+ * Whether enough entries have been applied since the latest checkpoint to start another. None is due while one is being
+ * written.
+ */
 function isCheckpointDue(
   settings: RaftContext['settings'],
   snapshots: Snapshots,
@@ -74,7 +83,7 @@ export function planCheckpoint(
   };
 }
 
-/** Counts the bytes of the entries that are applied next, up to `through`. */
+/** Adds the size of the newly committed entries, up to `through`, to the count that triggers the next checkpoint. */
 export function addAppliedBytes(context: RaftContext, through: number, log = context.log): Snapshots {
   const { snapshots, commitIndex } = context;
   let bytes = 0;
@@ -96,8 +105,8 @@ export function addAppliedBytes(context: RaftContext, through: number, log = con
 }
 
 /**
- * Starts a checkpoint, however little was applied since the last one. That needs no leader. If nothing was applied, or a
- * checkpoint is being written, the next one is due as soon as possible.
+ * Starts a checkpoint on request, before its interval is over. A node can do that in any role. If nothing has been
+ * applied since the last checkpoint, or one is being written, the node remembers the request for later.
  */
 export function hastenCheckpoint(context: RaftContext): ContextPatch {
   const { log, memberships, commitIndex } = context;
@@ -106,7 +115,7 @@ export function hastenCheckpoint(context: RaftContext): ContextPatch {
   return { snapshots, decided: decide({ checkpoint: due }) };
 }
 
-/** Gives up the pending checkpoint, and makes the next one due. */
+/** Abandons a checkpoint that could not be written, and requests another as soon as possible. */
 export function retryCheckpoint({ snapshots }: RaftContext): ContextPatch {
   return { snapshots: { ...snapshots, checkpointing: null, isRequested: true } };
 }
@@ -115,7 +124,7 @@ export function takeCheckpoint({ decided: { checkpoint } }: RaftContext): readon
   return checkpoint === null ? NO_EFFECTS : [{ type: 'checkpoint', checkpoint }];
 }
 
-/** Whether this is the checkpoint that is being written. */
+/** Whether the event is about the checkpoint that this node is writing. */
 export function isAwaited(
   { snapshots: { checkpointing } }: RaftContext,
   event: EventOf<RaftEvent, 'checkpoint.durable' | 'checkpoint.skipped'>,
@@ -153,10 +162,15 @@ export function persistCompaction({ log, decided }: RaftContext): readonly RaftE
 }
 
 /**
- * The last entry to truncate when there is a checkpoint at `index`. A tail before it stays, so that a follower that
- * is slightly behind needs no snapshot. A leader also keeps each follower's backlog while it is smaller than the
- * snapshot that would replace it, and both disks have room. That of a follower that responds, or is receiving a
- * snapshot, may reach `retainedBytes` with any state. For a checkpoint at 100 and a follower with 70 entries:
+ * Returns the last log index to truncate after a checkpoint. Two kinds of entries before the checkpoint stay, so that a
+ * lagging follower can catch up without a snapshot:
+ *
+ * - Every node keeps a short tail, from `tailStart` on.
+ * - A leader also keeps the entries that a follower lacks, if they fit on both disks and are no larger than
+ *   `backlogShare` of the state. For a follower that responds or is receiving a snapshot, the limit is at least
+ *   `retainedBytes`, if the leader's disk has that much room.
+ *
+ * For a checkpoint at 100 and a follower with 70 entries:
  *
  *     1 … 70       71 … 90            91 … 100    101 …
  *     truncated    for the follower   tail        not in the checkpoint
@@ -183,15 +197,16 @@ function compactionPoint(
 }
 
 /**
- * The first entry that a follower needs. One that has not responded to this leader, such as the previous leader during
- * its reboot, may need any entry, unless the log has been truncated beyond the point of the election.
+ * Returns the first index that a follower still needs. If it has acknowledged nothing to this leader, as when the
+ * previous leader is rebooting, its log is unknown, and the leader assumes that it needs every retained entry. If even
+ * its `next` index has been truncated, the result is that index, and the follower needs a snapshot.
  */
 function findBacklogStart(log: Log, { snapshot, match, next }: Progress): number {
   if (snapshot !== null) return snapshot.checkpoint.index + 1;
   return match === 0 ? Math.min(next, log.base.index + 1) : match + 1;
 }
 
-/** The first entry of the longest tail that ends at `through` within both limits. */
+/** Returns the first index of the longest run of entries that ends at `through` and fits both limits. */
 function findTailStart(log: Log, through: number, maxEntries: number, maxBytes: number): number {
   const lowestIndex = Math.max(log.base.index, through - maxEntries) + 1;
   let from = Math.min(through, lastIndex(log)) + 1;

@@ -7,91 +7,122 @@ import { clusterAt, followLog, membershipOf } from './membership.ts';
 import { DEFAULT_LIMITS, type RaftSettings } from './settings.ts';
 import type { Checkpoint, IncomingSnapshot, Membership, MembershipAt } from './types.ts';
 
-/** The latest request that a leader has received from each node. */
+/** For each node, the latest client request from it that the leader has appended. It helps to detect duplicates. */
 export type LatestRequests = {
   readonly [node: string]: { readonly incarnation: number; readonly number: number };
 };
 
-/** The leader's own copy of the log. */
+/**
+ * What a leader knows about its own copy of the log. It writes to its disk in parallel with replication, so it tracks
+ * its own progress like a follower's (thesis section 10.2.1).
+ */
 export type OwnLog = {
-  /** The leader has passed the log to its disk up to this index. */
+  /** The last index that the leader has asked its disk to write. It may not be durable yet. */
   readonly writtenIndex: number;
-  /** The leader's disk has its entries up to this index, so they count towards a majority; 0 for none. */
+  /** The last index that is durable on the leader's disk, and so counts towards a majority; 0 for none. */
   readonly durableIndex: number;
-  /** The log at the last check of the quorum, if the disk has confirmed nothing since; otherwise null. */
+  /**
+   * The written index and the commit index at the last quorum check, if a write was pending then and the disk has
+   * completed none since; otherwise null. The leader uses it to detect that its disk has stalled.
+   */
   readonly unconfirmed: { readonly writtenIndex: number; readonly commitIndex: number } | null;
-  /** The latest client requests in the log. */
+  /** The latest client request from each node that this leader has appended, to detect duplicates quickly. */
   readonly requests: LatestRequests;
 };
 
 /**
- * How a leader sends its log to a follower, as in etcd. `probing`: it looks for the entry at which the logs diverge,
- * with one message at a time. `replicating`: the logs agree up to there, and entries leave without waiting for
- * responses. `snapshot`: the follower needs truncated entries, and receives a checkpoint instead.
+ * The mode in which a leader replicates its log to one follower, as in etcd:
+ *
+ * - `probing`: the leader looks for the last entry that both logs share, with one message at a time.
+ * - `replicating`: it has found that entry, and pipelines entries without waiting for responses.
+ * - `snapshot`: the follower needs entries that the leader has truncated, and receives a snapshot instead.
  */
 export type ReplicationState = 'probing' | 'replicating' | 'snapshot';
 
 /**
- * When a follower gets its next message at the latest: `now` is the end of this turn, `soon` is when the batch timer fires,
- * `later` is the next heartbeat.
+ * The deadline for the leader's next message to a follower. `now` is the end of this turn, `soon` is when the batch
+ * timer fires, and `later` is the next heartbeat.
  */
 export type Due = 'now' | 'soon' | 'later';
 
 /** What a leader knows of one follower (thesis section 10.2.1; the shape follows etcd's tracker). */
 export type Progress = {
   readonly state: ReplicationState;
-  /** The follower's log equals the leader's up to this index. It decreases only if the follower loses or discards entries. */
+  /**
+   * The match index: the follower's log equals the leader's up to here. It decreases only if the follower loses or
+   * discards entries.
+   */
   readonly match: number;
-  /** The first index to send next. Always above `match`. */
+  /** The next index: the first entry that the leader sends next. It is always above `match`. */
   readonly next: number;
-  /** The follower has not responded to the latest probe or chunk, so the leader sends no other. */
+  /**
+   * True while the leader waits for the response to a probe or a snapshot chunk. Until then it only repeats that one.
+   */
   readonly paused: boolean;
-  /** Sent and unacknowledged messages, oldest first: the last index of each, and its bytes. */
+  /** The AppendEntries messages that await a response, oldest first, each with its last index and its size in bytes. */
   readonly inflight: readonly { readonly last: number; readonly bytes: number }[];
-  /** The congestion window: fewer unacknowledged bytes than this allow another message. Null until a rejection sets it. */
+  /**
+   * The congestion window: the leader sends more entries only while fewer bytes than this are unacknowledged. It is
+   * null until the follower rejects a message while it has a large backlog.
+   */
   readonly windowBytes: number | null;
-  /** The follower has responded since the last check of the quorum. */
+  /** True if the follower has responded since the leader's last quorum check (CheckQuorum). */
   readonly active: boolean;
-  /** The value of `active` at the last check of the quorum. The follower's next response may still be on its way. */
+  /**
+   * True if the follower responded in the interval before the last quorum check. Each check resets `active`, so this
+   * field tells a healthy follower, whose next response is still on its way, from a silent one.
+   */
   readonly wasActive: boolean;
-  /** How many more quorum checks the follower may miss while it catches up. See `graceAfterCheck`. */
+  /** How many more quorum checks a lagging follower may miss before the leader abandons its snapshot transfer. */
   readonly grace: number;
   readonly due: Due;
-  /** The follower was in the latest majority, so it gets entries and rounds of reads at once: see `planAppends`. */
+  /**
+   * True if the follower was part of the latest majority that committed an entry or confirmed reads. The leader sends
+   * to such followers at once, and batches its messages to the others: see `planAppends`.
+   */
   readonly quick: boolean;
   /**
-   * The number of remaining quorum checks during which the follower gets each commit index at once. The follower asks
-   * for this while its clients wait for the commit index.
+   * While this is above 0, the leader sends the follower each new commit index at once, instead of batching it. The
+   * follower asks for that while its clients wait for entries to be applied. Each quorum check subtracts one.
    */
   readonly eagerChecks: number;
-  /** The latest round of reads that the follower has acknowledged. */
+  /** The latest ReadIndex round that the follower has acknowledged. */
   readonly ackedRound: number;
-  /** The latest round of reads that the follower has been sent. */
+  /** The latest ReadIndex round that the leader has sent to the follower. */
   readonly sentRound: number;
-  /** The highest commit index that the follower has been sent, as far as it had the entries. */
+  /** The highest commit index that the leader has sent to the follower, capped at the last entry of that message. */
   readonly sentCommit: number;
   /** The snapshot that the follower is receiving; null for none. */
   readonly snapshot: SnapshotProgress | null;
-  /** The follower has lost entries, or may have: see `recovery.ts`. Null while nothing indicates that. */
+  /**
+   * Set if the follower has lost acknowledged entries, or the leader suspects it; otherwise null. See `recovery.ts`.
+   */
   readonly recovery: Recovery | null;
 };
 
-/** A follower that has lost entries which it had acknowledged. */
+/** The leader's record of a follower that has lost entries which it had acknowledged, for example with its disk. */
 export type Recovery = {
   /** The follower's incarnation that reported the loss; 0 while the leader only suspects a loss. */
   readonly incarnation: number;
-  /** The follower counts again when it has this entry, and the others have committed it; 0 while suspected. */
+  /**
+   * The index of the no-op that the leader appended when it learnt of the loss. The follower counts towards quorums
+   * again when this entry is committed and the follower has it. It is 0 while the loss is only suspected, and after the
+   * recovery.
+   */
   readonly since: number;
 };
 
-/** How far a follower has received a snapshot. */
+/** The leader's record of a snapshot transfer: which checkpoint it is sending, and how much the follower has of it. */
 export type SnapshotProgress = {
   readonly checkpoint: Checkpoint;
-  /** The follower has the chunks up to this key; null for none. */
+  /** The last key of the chunks that the follower has acknowledged; null before the first chunk. */
   readonly after: string | null;
 };
 
-/** A round of reads: the leader confirms them together (ReadIndex, thesis section 6.4). */
+/**
+ * A ReadIndex round is a batch of reads for which the leader confirms its leadership with a majority once (thesis
+ * section 6.4).
+ */
 export type ReadRound = {
   readonly round: number;
   /** The commit index when the round began. The leader must have applied it before it serves these reads. */
@@ -101,18 +132,20 @@ export type ReadRound = {
 
 /** The reads of a leader that are not confirmed yet. */
 export type Reads = {
-  /** The latest round; 0 before the first. */
+  /** The number of the latest ReadIndex round; 0 before the first. */
   readonly round: number;
-  /** Rounds without a majority yet, oldest first. */
+  /** The rounds that a majority has not acknowledged yet, oldest first. */
   readonly pending: readonly ReadRound[];
-  /** Reads that belong to no round yet. */
+  /** The reads that wait for the next round to start. */
   readonly waiting: readonly QueuedRead[];
 };
 
 /** An AppendEntries to send: `count` entries after `prevIndex`. */
 export type PlannedAppend = { readonly to: string; readonly prevIndex: number; readonly count: number };
 
-/** A chunk of a snapshot to send: the one after the key `after`. */
+/**
+ * A snapshot chunk that the leader is to send to `to`. It has the items of the checkpoint that follow the key `after`.
+ */
 export type PlannedChunk = {
   readonly to: string;
   readonly checkpoint: Checkpoint;
@@ -120,29 +153,31 @@ export type PlannedChunk = {
 };
 
 /**
- * What the latest update has decided. The effects of the same transition carry it out. Each update replaces the whole
- * decision, so an effect never sees an earlier one.
+ * A decision lists the work that a transition has to do, such as messages to send and entries to write. An action
+ * either changes the context or emits effects. So the action that changes the context leaves its decision in
+ * `context.decided`, and the following actions of the transition turn it into effects. A new decision replaces the
+ * whole previous one, so no work is done twice.
  */
 export type Decision = {
   readonly appends: readonly PlannedAppend[];
-  /** The first entry to write, with all after it; 0 for none. */
+  /** The log is to be written to disk from this index to its end; 0 if there is nothing to write. */
   readonly persistFrom: number;
-  /** The first entry to apply, with all after it up to the commit index; 0 for none. */
+  /** The entries from this index to the commit index are to be applied; 0 if there is nothing to apply. */
   readonly applyFrom: number;
-  /** Rounds of reads that a majority has confirmed. */
+  /** The ReadIndex rounds whose reads can now be served, because a majority has confirmed the leader. */
   readonly confirmed: readonly ReadRound[];
   readonly chunks: readonly PlannedChunk[];
-  /** Followers that receive no more chunks. */
+  /** The followers whose snapshot transfer has just ended, complete or not. */
   readonly ended: readonly string[];
-  /** The checkpoint to take, after the entries above are applied; null for none. */
+  /** The checkpoint to take once the newly committed entries are applied; null for none. */
   readonly checkpoint: Checkpoint | null;
-  /** The leader has postponed a message to a follower, so it must start the batch timer. */
+  /** True if the leader has postponed a message to a follower, and must start the batch timer. */
   readonly startsBatch: boolean;
   /** The last entry that was truncated from the beginning of the log; 0 for none. */
   readonly compactThrough: number;
-  /** The message came from a leader that this node did not know. */
+  /** True if the message just handled came from a leader that this node was not following yet. */
   readonly isNewLeader: boolean;
-  /** A node has lost entries, or has them again; null for none. */
+  /** The node whose recovery from lost entries has just begun, or ended (`isOver`), to be reported; null for none. */
   readonly recovery: { readonly node: string; readonly isOver: boolean } | null;
 };
 
@@ -179,10 +214,16 @@ export function decide({
 
 export const NOTHING_DECIDED = decide({});
 
-/** Why the node ignored a message. */
+/**
+ * The reason why a node ignored an event. A `stale` message has an earlier term. A `disruptive` one is a candidate's
+ * request while the leader is alive. An `unexpected` event has no meaning in the node's current state.
+ */
 export type DropReason = 'stale' | 'disruptive' | 'unexpected';
 
-/** The node's own checkpoints, the snapshot that it is receiving, and whether it is recovering from a lost log. */
+/**
+ * The part of a node's context that concerns stored state: its own checkpoints, the snapshot that it is receiving from
+ * the leader, and whether it is recovering from a lost log.
+ */
 export type Snapshots = {
   /** The latest durable checkpoint, between the log's base and the commit index; null for none. */
   readonly checkpoint: Checkpoint | null;
@@ -192,20 +233,23 @@ export type Snapshots = {
   readonly stateBytes: number;
   /** The bytes of the entries that were applied since the latest checkpoint was started. */
   readonly appliedBytes: number;
-  /** Whether the next checkpoint is due before its interval is over. */
+  /** True if a checkpoint has been requested, so the node takes it without waiting for the usual interval. */
   readonly isRequested: boolean;
   /** The snapshot that this node is receiving; null for none. */
   readonly incoming: IncomingSnapshot | null;
-  /** The latest snapshot for which this node has discarded its log and its state; null for none. See `discard.ts`. */
+  /**
+   * The latest snapshot for which this node has deleted its own log and state, because its disk had no room for both;
+   * null if it never has. See `discard.ts`.
+   */
   readonly discardedFor: Checkpoint | null;
   /**
-   * While this node is recovering, its incarnation; otherwise 0. A node recovers if it may lack entries that an earlier
-   * incarnation had acknowledged.
+   * This node's incarnation number while it is recovering; otherwise 0. A node is recovering if it may lack entries
+   * that it acknowledged before a restart. It does not vote then: see `recovery.ts`.
    */
   readonly recovering: number;
 };
 
-/** Everything that a node knows. Some fields have a meaning only for a candidate or a leader, and say so. */
+/** The state of one Raft node, apart from its role. Fields that matter only to a candidate or a leader say so. */
 export type RaftContext = {
   readonly settings: RaftSettings;
   readonly electionTimeout: ElectionTimeout;
@@ -219,23 +263,31 @@ export type RaftContext = {
   readonly leader: string | null;
   readonly log: Log;
   /**
-   * The members of the cluster: the latest membership in the log, committed or not (thesis section 4.1). A node that has
-   * discarded its log starts with the members of its snapshot.
+   * The members of the cluster are those of the latest membership in the log, committed or not (thesis section 4.1). A
+   * node that has discarded its log to make room for a snapshot starts with the members of that snapshot.
    */
   readonly membership: Membership;
   /** All members except this node, sorted. As a leader, it sends its log to them. */
   readonly peers: readonly string[];
-  /** All memberships in the log, in order. The last one counts, until its entry is truncated. */
+  /**
+   * All memberships in the log, oldest first. The last one is in effect. If its entry is truncated, the one before it
+   * takes effect again.
+   */
   readonly memberships: readonly MembershipAt[];
   /** The last committed entry that this node knows of. It never decreases. All entries up to it are applied. */
   readonly commitIndex: number;
-  /** The latest term in which this node has let another candidate go first; null for none. */
+  /**
+   * The latest term in which this node gave up its own pre-vote in favour of another candidate; null if it never has.
+   */
   readonly deferredIn: number | null;
   /** As a candidate: the responses of the voters. Otherwise empty. */
   readonly votes: { readonly [node: string]: boolean };
-  /** As a candidate in the first election: the incarnation of each recovering voter that has granted its pre-vote. */
+  /**
+   * As a candidate in a cluster's first election: the incarnation of each voter that has granted its pre-vote with an
+   * empty disk. The vote request returns that number, which tells the voter that it has lost no data.
+   */
   readonly bootstrapVoters: { readonly [node: string]: number };
-  /** As a leader: its own copy of the log. Otherwise without meaning. */
+  /** As a leader: how much of its own log is written and durable. Otherwise without meaning. */
   readonly ownLog: OwnLog;
   /** As a leader: what it knows of each follower. Otherwise empty. */
   readonly progress: { readonly [node: string]: Progress };
@@ -246,7 +298,7 @@ export type RaftContext = {
    * Otherwise empty.
    */
   readonly adminRequests: { readonly [incarnation: string]: number };
-  /** As a leader that hands over: the voter that is to lead next. Otherwise null. */
+  /** As a leader during a leadership transfer: the voter that is to lead next. Otherwise null. */
   readonly transferee: string | null;
   readonly snapshots: Snapshots;
   readonly decided: Decision;
@@ -257,13 +309,14 @@ export type RaftContext = {
 /** The input of the chart. */
 export type RaftInput = {
   readonly id: string;
-  /** The voters that `init` names. A membership in the log replaces them. Empty for a node that joins a cluster. */
+  /** The initial voters. A membership in the log replaces them. The list is empty for a node that joins a cluster. */
   readonly voters: readonly string[];
   /** Seeds the election timeouts: an unsigned 32-bit integer, which must differ between nodes. */
   readonly seed: RandomState;
   /**
-   * The number of this incarnation, different from all earlier ones. With it, a node without `restored` does not vote until
-   * it knows that it has lost nothing. Left out, the node trusts that its log was always empty.
+   * A number that identifies this run of the node, and differs from all earlier runs. If it is given and `restored` is
+   * not, the node assumes that it may have lost its disk, and does not vote until it knows otherwise. If it is left
+   * out, the node trusts that its log was always empty.
    */
   readonly incarnation?: number;
   readonly restored?: RestoredState;
@@ -274,7 +327,7 @@ export type RaftInput = {
 export type RestoredState = {
   readonly term: number;
   readonly votedFor: string | null;
-  /** The last entry before the log: its index and term; both 0 if nothing was truncated. */
+  /** The index and term of the last entry that compaction has removed; both 0 if it has removed none. */
   readonly base: LogBase;
   /** The entries after the base. */
   readonly entries: readonly Entry[];
@@ -284,9 +337,9 @@ export type RestoredState = {
   readonly stateBytes?: number;
   /** The snapshot that the node was receiving; null for none. */
   readonly incoming: IncomingSnapshot | null;
-  /** The latest snapshot for which the node has discarded its log and its state; left out for none. */
+  /** The latest snapshot for which the node deleted its own log and state to make room; left out if it never has. */
   readonly discardedFor?: Checkpoint;
-  /** The node had lost entries, and has not got all of them back. */
+  /** True if the node had lost acknowledged entries, and had not got all of them back when it stopped. */
   readonly recovering?: boolean;
   /** The identity of the cluster; left out if the node has not learnt it yet. */
   readonly cluster?: string;

@@ -6,23 +6,26 @@ import { lastIndex, lastTerm } from './log.ts';
  * A follower discards its log and its state if a snapshot does not fit on its disk beside them. In the same write it
  * stores the snapshot's checkpoint, as `discardedFor`.
  *
- * The rule: such a follower votes as if it had already installed the snapshot, and does not campaign until its log has
- * reached that checkpoint. The installation would have replaced the old log, too. So in an election it is an ordinary slow
+ * Such a follower votes as if it had already installed the snapshot, and does not campaign until its log has reached
+ * that checkpoint. The installation would have replaced the old log, too. So in an election it is an ordinary slow
  * follower, and Raft's own argument for safety applies (docs/decisions/0018-snapshots.md).
  */
 
 type Follower = Pick<RaftContext, 'log' | 'snapshots'>;
 
 /**
- * Whether a log that ends with this entry is at least as up to date as the snapshot for which this node has discarded its
- * own (paper section 5.4.1). True if the node has discarded nothing.
+ * Whether a log whose last entry has this term and index is at least as up to date (paper section 5.4.1) as the
+ * snapshot for which this node has discarded its own log. True if the node has discarded nothing.
  */
 export function reachesDiscardPoint({ snapshots }: Follower, term: number, index: number): boolean {
   const point = snapshots.discardedFor;
   return point === null || term > point.term || (term === point.term && index >= point.index);
 }
 
-/** The index of the snapshot for which this node has discarded its log, until its log reaches it; otherwise 0. */
+/**
+ * Returns the index of the snapshot that this node waits for after discarding its log. Returns 0 if it has discarded
+ * nothing, or if its log has reached that snapshot since.
+ */
 export function awaitedIndex(context: Follower): number {
   const { log, snapshots } = context;
   if (snapshots.discardedFor === null) return 0;
@@ -35,8 +38,9 @@ export function isAwaitingSnapshot(context: Follower): boolean {
 }
 
 /**
- * Whether a rejection shows that the follower has discarded entries which it had acknowledged to this leader. A late chunk
- * can cause that. It is no loss, because the follower's vote still protects those entries.
+ * Whether a rejected AppendEntries shows that the follower has discarded entries that it had acknowledged to this
+ * leader, to make room for a snapshot. A delayed snapshot chunk can cause that. The leader does not treat it as data
+ * loss, because the follower still refuses to vote for a candidate that lacks those entries.
  */
 export function hasDiscardedMatch({ match }: Progress, { awaited = 0 }: AppendResponse): boolean {
   return awaited > match;

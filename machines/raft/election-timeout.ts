@@ -20,7 +20,8 @@ type Voter = {
 };
 
 /**
- * The timeout doubles at most this often. A vote takes two to four disk syncs, so this allows for syncs of a second.
+ * The election timeout doubles at most this many times while elections keep failing. An election takes two to four disk
+ * syncs, so the longest timeout allows for syncs of about a second.
  */
 const MAX_DOUBLINGS = 3;
 
@@ -28,10 +29,9 @@ const MAX_DOUBLINGS = 3;
  * Draws a timeout of one to two times `electionTimeoutMs`, so that two candidates rarely split the vote again (paper
  * section 5.2). The only voter of a cluster does not wait.
  *
- * If elections keep failing, votes may take longer than that, because they wait for slow disks. So the timeout doubles
- * with each further term that has no leader. Every leader begins its term with an entry in the log. Therefore the last
- * entry shows how many such terms there were, and the next leader's first entry ends the growth. Raft is safe with any
- * timeout.
+ * The timeout backs off while elections keep failing, because votes may be waiting for slow disks. From the third term
+ * in a row without a leader, it doubles with each term. Every leader begins its term with a log entry, so the term of
+ * the last entry shows how many terms had none, and a new leader ends the backoff. Raft is safe with any timeout.
  */
 export function drawElectionTimeout(
   { settings, membership, term, log }: Voter,

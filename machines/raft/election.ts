@@ -15,7 +15,7 @@ import { isUpToDate, lastIndex, lastTerm } from './log.ts';
 import { allVoters, isQuorum, isQuorumLost, isVoter } from './membership.ts';
 import { endRecoveryAtBootstrap, isReadmitted, isRecovering, mayParticipate } from './recovery.ts';
 
-/** Elections (paper sections 5.1, 5.2 and 5.4.1), with PreVote and CheckQuorum (thesis sections 9.6 and 6.2). */
+/** This file implements leader election (paper sections 5.1, 5.2 and 5.4.1), with PreVote (thesis section 9.6). */
 
 type ContextPatch = Partial<RaftContext>;
 type VoteRequestEvent = EventOf<RaftEvent, 'vote.request' | 'prevote.request'>;
@@ -51,8 +51,8 @@ export function stepDown(context: RaftContext): ContextPatch {
 }
 
 /**
- * The leader has been silent for one election timeout. Only the random part of the wait remains, so a lost leader is
- * noticed after one to two timeouts.
+ * Makes a follower forget its leader, which has been silent for `electionTimeoutMs`. The follower then waits only for
+ * the random part of an election timeout. So it campaigns one to two timeouts after the leader's last message.
  */
 export function loseLeader(context: RaftContext): ContextPatch {
   return { ...stepDown(context), electionTimeout: drawShortTimeout(context, 0) };
@@ -62,8 +62,8 @@ export function loseLeader(context: RaftContext): ContextPatch {
  * Whether this pre-candidate should yield to another one that campaigns at the same time. Otherwise both would win
  * their pre-votes and split the vote, repeatedly if messages are slow.
  *
- * The node with the longer log goes first, or the one whose name comes first. Each node defers only once in a term, because
- * the other one may not reach a majority.
+ * The node with the more up-to-date log goes first. With equal logs, it is the one whose name sorts first. Each node
+ * defers only once in a term, because the other one may not reach a majority.
  */
 export function defersTo(context: RaftContext, event: EventOf<RaftEvent, 'prevote.request'>): boolean {
   const { deferredIn, term, log, settings } = context;
@@ -72,7 +72,10 @@ export function defersTo(context: RaftContext, event: EventOf<RaftEvent, 'prevot
   return !isSameLog || event.from < settings.id;
 }
 
-/** Becomes a follower, and waits for a whole election timeout. */
+/**
+ * Gives up this node's pre-vote in favour of another candidate. The node becomes a follower for a full election
+ * timeout.
+ */
 export function defer(context: RaftContext): ContextPatch {
   return { ...stepDown(context), deferredIn: context.term };
 }
@@ -123,9 +126,11 @@ export function startVote(context: RaftContext): ContextPatch {
 }
 
 /**
- * Whether this node may start an election: not if it knows a committed membership without it. While that membership
- * is not committed, this node may be the only one that has it, and so the only one that can win (thesis section
- * 4.2.2). It does not count its own vote then. A node that has discarded its log waits for its snapshot first.
+ * Whether this node may start an election. It must be a voter, and must not be recovering from lost entries or waiting
+ * for the snapshot that replaces its discarded log.
+ *
+ * A removed voter may still campaign until it knows that its removal is committed. It may be the only node with that
+ * entry, and so the only one that can win (thesis section 4.2.2). Its own vote does not count then.
  */
 export function mayCampaign(context: RaftContext): boolean {
   const { settings, memberships, commitIndex, log } = context;
@@ -163,8 +168,9 @@ function withNonce<Body extends object>(
 }
 
 /**
- * Whether a majority has granted this candidate its vote. A recovering node needs all pre-votes: the cluster has no
- * entries only if every log is empty.
+ * Whether this candidate has enough votes or pre-votes, which is normally a majority. A node that has started with an
+ * empty disk needs the pre-votes of all voters, because only that shows that every log is empty and the cluster is new.
+ * `mayFoundCluster` settles for a majority after a timeout.
  */
 export function hasMajority(context: RaftContext): boolean {
   const hasNodeGranted = (node: string) => hasGranted(context, node);
@@ -174,7 +180,10 @@ export function hasMajority(context: RaftContext): boolean {
     : isQuorum(membership, hasNodeGranted);
 }
 
-/** Whether a majority may start a new cluster without the silent voters: no response has shown an earlier term. */
+/**
+ * Whether the first election of a cluster may go ahead although some voters have not responded. It may if a majority
+ * has granted its pre-vote, and this node is still in term 0, so that no response has revealed an earlier election.
+ */
 export function mayFoundCluster(context: RaftContext): boolean {
   return context.term === 0 && isQuorum(context.membership, (node) => hasGranted(context, node));
 }
@@ -188,13 +197,20 @@ export function hasLost({ membership, votes }: RaftContext): boolean {
   return isQuorumLost(membership, (node) => Object.hasOwn(votes, node) && votes[node] === false);
 }
 
-/** Whether the candidate's log has all entries that may be committed (paper section 5.4.1). */
+/**
+ * Whether the candidate's log is at least as up to date as this node's (paper section 5.4.1). A node that has discarded
+ * its log compares with the snapshot that it awaits, too. A recovering node accepts no candidate, except in a cluster's
+ * first election.
+ */
 export function isCandidateUpToDate(context: RaftContext, event: VoteRequestEvent): boolean {
   if (!reachesDiscardPoint(context, event.lastTerm, event.lastIndex)) return false;
   return mayParticipate(context, event.lastIndex) && isUpToDate(context.log, event.lastTerm, event.lastIndex);
 }
 
-/** Whether this node has every entry that its vote protects. Only then may it become a candidate without a pre-vote. */
+/**
+ * Whether this node's log is intact: it has neither lost entries nor discarded them for a snapshot that it still
+ * awaits. Only such a node may become a candidate without a pre-vote.
+ */
 export function hasWholeLog(context: RaftContext): boolean {
   return !isRecovering(context) && !isAwaitingSnapshot(context);
 }
@@ -226,8 +242,8 @@ export function recordVote(context: RaftContext, event: EventOf<RaftEvent, 'vote
 }
 
 /**
- * Whether the later term comes from a candidate, and not from a leadership transfer. A node that has a live leader
- * ignores it (thesis section 4.2.3).
+ * Whether a message with a later term is a request for a vote or pre-vote that is not part of a leadership transfer. A
+ * node that has a live leader ignores such a request, so that it cannot depose that leader (thesis section 4.2.3).
  */
 export function isDisruptive(_context: RaftContext, event: EventOf<RaftEvent, 'term.seen'>): boolean {
   return event.by === 'prevote.request' || (event.by === 'vote.request' && !event.transfer);
@@ -318,7 +334,8 @@ export function respondWithTerm(
     : undefined;
   if (createResponse === undefined) return [];
   const message = createResponse(context.term);
-  // The sender may lead the current term by now, and count this response in its check of the quorum.
+  // The sender may have become the leader of the current term since, and would count this response in its quorum check.
+  // So a recovering node must say here, too, that it does not count.
   const countsForQuorumCheck = message.type === 'append.response' || message.type === 'snapshot.response';
   const { recovering } = context.snapshots;
   return [

@@ -3,34 +3,38 @@ import type { AdminOperation, AdminOutcome, AtMostOnceOperation, ChangeMembersOp
 import type { Checkpoint, HardState, Membership, RecoveryNotice, Requester, StateItem } from './types.ts';
 
 /**
- * The events of the raft chart: the messages between nodes, timeouts, and requests. A message's body on the wire is
- * its event without `from`, which is the `src` of the envelope.
+ * This file declares the events and effects of the raft chart. Its events are messages from other nodes, timeouts, and
+ * requests. On the wire, a message's body is its event without `from`, which is the `src` of the envelope.
  */
 
-/** One incarnation of a node. */
+/** An incarnation is one run of a node. Requests are numbered per incarnation, so a restart cannot reuse a number. */
 export type Incarnation = {
   readonly node: string;
-  /** Differs each time the node starts. The numbers are not ordered. */
+  /** A number that differs each time the node starts. A later incarnation need not have a higher number. */
   readonly incarnation: number;
 };
 
 /**
- * Where requests come from: the node that received them from clients. A request may reach the leader more than once,
- * because nodes repeat requests and networks duplicate messages. All copies have the same origin and number, so they
- * are applied once (thesis section 6.3). The requests of one message share this object.
+ * The origin of a request is the node that received it from a client, with that node's incarnation. A request may reach
+ * the leader more than once, because nodes retry and networks duplicate messages. All copies have the same origin and
+ * number, so the request is applied only once (thesis section 6.3). The requests of one message share this object.
  */
 export type Origin = Incarnation & {
-  /** All requests with lower numbers are settled. The origin never sends them again. */
+  /**
+   * The origin has finished all its requests with a lower number than this, and never sends them again. So replicas can
+   * forget what they kept to deduplicate those requests.
+   */
   readonly floor: number;
   /**
-   * The incarnation of this node before this one. The log applies requests of a new incarnation only if they name the
-   * latest. So a late message of an earlier one cannot take its place. Left out if there is none, and once the log has
-   * requests of this incarnation.
+   * The incarnation that this one replaces. Replicas apply the requests of a new incarnation only if this field names
+   * the incarnation whose requests they applied last. So a delayed message of an old incarnation cannot displace the
+   * current one. The field is left out if there is no earlier incarnation, and once a request of this one has been
+   * applied.
    */
   readonly previous?: number;
 };
 
-/** Changes the members of the cluster. It takes effect as soon as it is in a node's log. */
+/** The operation of a log entry that changes the membership. It takes effect on a node as soon as it is in its log. */
 export type MembershipOperation = { readonly type: 'members'; readonly membership: Membership };
 
 /** An entry of the log. */
@@ -39,11 +43,14 @@ export type Entry = {
   readonly term: number;
   /** A command of the state machine, or a membership; null for the no-op with which a leader begins its term. */
   readonly op: Opaque | MembershipOperation | null;
-  /** Null for entries of the leader itself. */
+  /** The node that received the request from its client; null for an entry that the leader has created itself. */
   readonly origin: Origin | null;
-  /** The number of the request at its origin, from 1. Without an origin 0, or a random number in the first entry. */
+  /**
+   * The number of the request at its origin, from 1. An entry without an origin has 0, except that the very first entry
+   * of a log has a random number, which identifies the cluster.
+   */
   readonly number: number;
-  /** Its approximate size in a message. */
+  /** The approximate size of the entry in a message, in bytes. */
   readonly bytes: number;
 };
 
@@ -53,7 +60,10 @@ export type Entry = {
  */
 type Header = { readonly from: string; readonly term: number };
 
-/** AppendEntries (paper figure 2). It is also the heartbeat, and confirms reads by `round` (thesis section 6.4). */
+/**
+ * The AppendEntries request (paper figure 2). It also serves as the heartbeat, and carries the number of the ReadIndex
+ * round with which the leader confirms reads (thesis section 6.4).
+ */
 export type AppendRequest = Header &
   RecoveryNotice & {
     readonly type: 'append.request';
@@ -61,7 +71,7 @@ export type AppendRequest = Header &
     readonly prevTerm: number;
     readonly entries: readonly Entry[];
     readonly commitIndex: number;
-    /** The round of reads that waits for a majority; 0 for none. */
+    /** The ReadIndex round for which the leader needs a majority, and which the response echoes; 0 for none. */
     readonly round: number;
   };
 
@@ -72,21 +82,26 @@ export type AppendResponse = Header & {
   /** On success, the last index up to which the logs are equal. Otherwise the `prevIndex` that did not match. */
   readonly index: number;
   /**
-   * On failure, where the leader looks next: the term of the follower's entry at `prevIndex`, and the first index of
-   * that term. If the follower's log is shorter, term 0 and the index after its last entry.
+   * On failure, a hint that lets the leader skip a whole term when it searches for the last matching entry. It has the
+   * term of the follower's entry at `prevIndex`, and the follower's first index of that term. If the follower's log
+   * ends before `prevIndex`, it has term 0 and the index after the last entry.
    */
   readonly conflict: { readonly term: number; readonly index: number } | null;
-  /** The round of the request that this responds to. */
+  /** The ReadIndex round of the request, echoed to confirm that the follower still accepts this leader. */
   readonly round: number;
-  /** The follower's incarnation, if it has lost entries and does not have all of them again. */
+  /** The follower's incarnation number, set while it is recovering from lost entries and must not count in a quorum. */
   readonly recovering?: number;
-  /** On failure, the index of the snapshot for which the follower has discarded its log, until its log reaches it. */
+  /**
+   * On failure, set if the follower has discarded its log to make room for a snapshot, and has not caught up with that
+   * snapshot yet. It is the index of that snapshot.
+   */
   readonly awaited?: number;
 };
 
 /**
- * A candidate with an empty log sends its incarnation, and each response repeats it. The candidate may have lost its disk,
- * and must not count late responses to an earlier incarnation. Left out otherwise.
+ * The nonce ties a vote to one run of the candidate. A candidate with an empty log sends its incarnation number, and
+ * each voter echoes it. Such a candidate may have lost its disk, and must not count delayed votes for its earlier run.
+ * Other candidates send no nonce.
  * @inline
  */
 type Nonce = { readonly nonce?: number };
@@ -103,7 +118,10 @@ export type PreVoteResponse = Header &
   Nonce & {
     readonly type: 'prevote.response';
     readonly granted: boolean;
-    /** The voter's incarnation, if it grants the pre-vote while it is recovering: in the first election of a cluster. */
+    /**
+     * The voter's incarnation number, if it has started with an empty disk and still grants the pre-vote. That happens
+     * only in the first election of a cluster. The candidate returns the number in `readmits` of its vote request.
+     */
     readonly recovering?: number;
   };
 
@@ -119,8 +137,9 @@ export type VoteRequest = Header &
      */
     readonly transfer: boolean;
     /**
-     * The `recovering` of the receiver's pre-vote. It proves that this request is meant for the receiver's current
-     * incarnation, and is not a late copy from the first election.
+     * In a cluster's first election, the incarnation number that the receiver sent with its pre-vote (`recovering`). It
+     * tells a receiver with an empty disk that the cluster is new, so that it has lost nothing. A delayed copy cannot
+     * mislead a later run of the receiver, which has another number.
      */
     readonly readmits?: number;
   };
@@ -143,23 +162,23 @@ export type SnapshotRequest = Header & {
   readonly items: readonly StateItem[];
   /** The last key of this chunk; null for the last chunk. */
   readonly next: string | null;
-  /** The round of reads that waits for a majority; 0 for none. */
+  /** The ReadIndex round for which the leader needs a majority, and which the response echoes; 0 for none. */
   readonly round: number;
 };
 
 /** The response to a SnapshotRequest, sent once the chunk is durable. */
 export type SnapshotResponse = Header & {
   readonly type: 'snapshot.response';
-  /** The index and the term of the checkpoint that it is about. */
+  /** The last index of the snapshot that this response is about. `snapshotTerm` is the term of that entry. */
   readonly index: number;
   readonly snapshotTerm: number;
-  /** If not done, the key after which to continue; null for the beginning. */
+  /** Unless `done`, the key after which the leader should continue; null if it should start from the beginning. */
   readonly next: string | null;
   /** The follower has the whole snapshot: its log and state are the leader's up to `index`. */
   readonly done: boolean;
-  /** The round of the request that this responds to. */
+  /** The ReadIndex round of the request, echoed to confirm that the follower still accepts this leader. */
   readonly round: number;
-  /** The follower's incarnation, if it has lost entries and does not have all of them again. */
+  /** The follower's incarnation number, set while it is recovering from lost entries and must not count in a quorum. */
   readonly recovering?: number;
 };
 
@@ -170,9 +189,15 @@ export type ForwardRequest = Header & {
   readonly entries: readonly Entry[];
   /** The reads, which do not enter the log. */
   readonly reads: readonly QueuedRead[];
-  /** The calls; left out for none. The cluster format fixes the field's name. */
+  /**
+   * The requests that the leader's application executes outside the log, such as calls to durable actors; left out if
+   * there are none. The field's name is part of the wire format.
+   */
   readonly actors?: readonly LeaderCall[];
-  /** Reads or watches at the sender wait for entries to be applied, so it asks for each commit index at once. */
+  /**
+   * Set while reads or watches at the sender wait for entries to be applied. The leader then sends it each new commit
+   * index at once, instead of batching it.
+   */
   readonly awaitsCommit?: true;
 };
 
@@ -185,15 +210,16 @@ export type LeaderCall = {
   readonly number: number;
   readonly op: Opaque;
   /**
-   * How much of a node's time limit the request had used up when it was forwarded, in whole milliseconds: by waiting at
-   * its origin, or because its client waits less.
+   * How much of the request's timeout was already used up when it was forwarded, in whole milliseconds. It is the time
+   * that the request waited at its origin, plus the time by which the client's deadline is earlier than the node's.
    */
   readonly ageMs: number;
 };
 
 /**
- * An operator's request for the leader of `term`. It is sent only once, so a refusal is final. A change of members
- * takes effect before it is applied, which would be too late to detect a copy.
+ * This message forwards an operator's membership change or leadership transfer to the leader of `term`. A node sends it
+ * only once, so a refusal is final. It cannot be retried like a write: writes are deduplicated when they are applied,
+ * but a membership change takes effect as soon as it is appended.
  */
 export type AdminRequest = Header & {
   readonly type: 'admin.request';
@@ -204,8 +230,9 @@ export type AdminRequest = Header & {
 };
 
 /**
- * The leader's response to a read of a large value. The node fetches the value once it has capacity for this many bytes, so
- * that heartbeats and small responses do not queue behind large values.
+ * The leader sends this in place of a large value that a forwarded read has found. The forwarding node repeats the read
+ * once it has capacity for `bytes`. This flow control keeps heartbeats and small responses from queuing behind large
+ * values.
  */
 export type LargeValue = { readonly type: 'read_large'; readonly bytes: number };
 
@@ -227,8 +254,8 @@ export type ForwardResponse = Header & {
 };
 
 /**
- * Tells a node that its requests cannot be applied, because the log has requests of another incarnation of it. The node
- * then begins a new one, and sends them again.
+ * This message tells a node that its forwarded requests cannot be applied, because the log has requests of another
+ * incarnation of that node. The node then begins a new incarnation, and sends the requests again.
  */
 export type ForwardRefusal = Header & {
   readonly type: 'forward.refusal';
@@ -268,7 +295,7 @@ export type MessageBody<M extends PeerMessage = RaftMessage> = M extends PeerMes
 /** The events of the raft chart. */
 export type RaftEvent =
   | RaftMessage
-  /** A message has a later term. This event comes before the message itself. */
+  /** A message with a later term has arrived; `by` is its type. The chart gets this event before the message. */
   | {
       readonly type: 'term.seen';
       readonly from: string;
@@ -277,7 +304,7 @@ export type RaftEvent =
       /** The message is a vote request of a leadership transfer. */
       readonly transfer: boolean;
     }
-  /** A message has an earlier term. This event comes instead of the message. */
+  /** A message with an earlier term has arrived; `by` is its type. The chart gets this event instead of the message. */
   | {
       readonly type: 'message.stale';
       readonly from: string;
@@ -294,7 +321,10 @@ export type RaftEvent =
   | { readonly type: 'batch.timeout' }
   /** A leadership transfer has taken too long. */
   | { readonly type: 'transfer.timeout' }
-  /** Client requests for the leader of `term`, from the node `from`, which may be this one; or that leader's own entries. */
+  /**
+   * The node `from`, which may be this one, submits client requests to the leader of `term`. The leader also uses this
+   * event for entries of its own.
+   */
   | {
       readonly type: 'requests.proposed';
       readonly from: string;
@@ -302,7 +332,7 @@ export type RaftEvent =
       /** The entries to append. They are of that term. */
       readonly entries: readonly Entry[];
       readonly reads: readonly QueuedRead[];
-      /** That node asks for each commit index at once. */
+      /** Set if the node `from` wants each new commit index at once, because its clients are waiting for it. */
       readonly awaitsCommit?: true;
     }
   /** The log is durable up to its entry at `index`, which is of `term`. */
@@ -310,10 +340,13 @@ export type RaftEvent =
   /** The node needs a checkpoint soon, to free disk space or memory, or to shorten its next start. */
   | { readonly type: 'checkpoint.requested' }
   /**
-   * The checkpoint at `index` is durable. The more `stateBytes` it has, the longer the log may grow until the next one,
-   * and the more of it a leader keeps for a follower that is down. With `freeBytes`, the node has a disk with that much
-   * space. The log for followers is then limited to it, and evicted from memory. `freeBytesByPeer` has the space
-   * that other nodes have last reported.
+   * The checkpoint at `index` is durable, so the log before it can be compacted.
+   *
+   * - `stateBytes` is the size of the state. A larger state lengthens the interval between checkpoints, and lets a
+   *   leader retain more of its log for a follower that is down.
+   * - `freeBytes` is the free space on this node's disk, if it has one. It limits the log that is retained for
+   *   followers, which is then kept only on the disk.
+   * - `freeBytesByPeer` is the free space that each other node has last reported.
    */
   | {
       readonly type: 'checkpoint.durable';
@@ -332,7 +365,7 @@ export type RaftEvent =
   | {
       readonly type: 'change.requested';
       readonly by: Requester;
-      /** See `Origin`. */
+      /** The requesting node has finished all its requests with a lower number than this: see `Origin`. */
       readonly floor: number;
       readonly change: ChangeMembersOperation;
     }
@@ -347,11 +380,17 @@ export type QueuedRead = {
   readonly origin: Origin;
   /** The number of the request at its origin. */
   readonly number: number;
-  /** A change of members that changes nothing, and a transfer to the leader itself, are handled like reads. */
+  /**
+   * The operation to serve. Besides reads, it can be an operator's request that needs no log entry: a membership change
+   * that changes nothing, or a leadership transfer to the current leader.
+   */
   readonly op: Opaque | AdminOperation;
   /** For a read of a large value: the number of bytes that the forwarding node has reserved for the response. */
   readonly bytes?: number;
-  /** The read waits for a round, because its message does not confirm the leader: see `confirmForwarded`. */
+  /**
+   * Set if the read must wait for a ReadIndex round. Without it, the leader may count the forwarded read itself as the
+   * sender's confirmation of its leadership: see `confirmForwarded`.
+   */
   readonly needsRound?: true;
 };
 
@@ -359,11 +398,14 @@ export type QueuedRead = {
 export type RaftEffect =
   /** Send a message to the node `to`. */
   | { readonly type: 'send'; readonly to: string; readonly message: MessageBody }
-  /** Make this durable, and respond with `log.durable` if it has entries. Effects that depend on it wait. */
+  /**
+   * Write the hard state and the entries to disk. If there are entries, send `log.durable` to the chart once they are
+   * durable. Later effects that depend on this write must wait for it.
+   */
   | {
       readonly type: 'persist';
       readonly hardState: HardState | null;
-      /** `entries` replace the end of the log, from index `from` on. */
+      /** The entries to write, which replace the log from the index `from` on; null if the log does not change. */
       readonly log: { readonly from: number; readonly entries: readonly Entry[] } | null;
       /** The identity of the cluster, which the node has just learnt. The chart itself never writes it. */
       readonly cluster?: string;
@@ -387,8 +429,8 @@ export type RaftEffect =
   /** `to` gets no more chunks, so the reader of its checkpoint can be closed. */
   | { readonly type: 'snapshot.end'; readonly to: string }
   /**
-   * Write a chunk of the leader's checkpoint to disk, beside the state in use. The first chunk (`after` is null) replaces
-   * all chunks of an earlier snapshot.
+   * Write a chunk of the leader's snapshot to disk, without touching the state in use. The first chunk (`after` is
+   * null) replaces all chunks of an earlier snapshot.
    */
   | {
       readonly type: 'snapshot.stage';
@@ -398,8 +440,8 @@ export type RaftEffect =
       readonly next: string | null;
     }
   /**
-   * The chunks on disk become the checkpoint of this node, and its log is empty and begins after it. The disk does this
-   * completely or not at all.
+   * Install the received snapshot atomically. Its chunks on disk become this node's checkpoint, and the log is replaced
+   * by an empty one that begins after it.
    */
   | { readonly type: 'snapshot.install'; readonly checkpoint: Checkpoint }
   /** Remove the chunks of an unfinished snapshot from the disk. */
@@ -422,7 +464,10 @@ export type RaftEffect =
       readonly index: number;
       readonly outcome: AdminOutcome | ErrorOutcome;
     }
-  /** `node`, which may be this one, has lost entries that it had acknowledged, or has them again. Tell the operator. */
+  /**
+   * Tell the operator that `node`, which may be this one, has lost entries that it had acknowledged. If `isOver` is
+   * true, it has them again.
+   */
   | { readonly type: 'recovery'; readonly node: string; readonly isOver: boolean }
-  /** This node has learnt of another leader; null if it knows of none. */
+  /** The leader that this node knows has changed. `leader` is null if it knows of none. */
   | { readonly type: 'leader.changed'; readonly leader: string | null; readonly term: number };

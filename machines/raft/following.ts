@@ -9,7 +9,7 @@ import { followLog } from './membership.ts';
 import { describeConflict } from './progress.ts';
 import { beginRecovery, endRecovery, hasLostEntries, isReadmitted } from './recovery.ts';
 
-/** How a follower replicates the log (paper section 5.3, and AppendEntries in figure 2). */
+/** This file has the follower's side of log replication (paper section 5.3, and AppendEntries in figure 2). */
 
 type ContextPatch = Partial<RaftContext>;
 /** The messages that only a leader sends. */
@@ -70,8 +70,8 @@ export function acceptEntries(context: RaftContext, event: AppendRequest): Conte
 }
 
 /**
- * The first index at which this log has no entry or one of another term; the index after the message if there is
- * none.
+ * Returns the index of the message's first entry that this log lacks, or has with another term. If the log has all of
+ * them, it returns the index after the message's last entry.
  */
 function findFirstDifference({ log, commitIndex }: RaftContext, event: AppendRequest): number {
   const lastMessageIndex = event.prevIndex + event.entries.length;
@@ -102,7 +102,9 @@ export function followLeader(context: RaftContext, event: LeaderMessage): Contex
 const NO_VOTES: RaftContext['votes'] = {};
 const NO_ENTRIES: readonly Entry[] = [];
 
-/** Draws a new election timeout when this node hears a leader for the first time. */
+/**
+ * Returns the election timeout after a leader's message. It is drawn anew only for the first message of that leader.
+ */
 function electionTimeoutFor(context: RaftContext, event: LeaderMessage): ElectionTimeout {
   const { leader, electionTimeout, term } = context;
   invariant(event.term === term, 'a follower gets messages of its own term only', () => event.term);
@@ -114,7 +116,7 @@ function electionTimeoutFor(context: RaftContext, event: LeaderMessage): Electio
   return leader === event.from ? electionTimeout : drawElectionTimeout(context, electionTimeout.random);
 }
 
-/** Confirms that the logs are equal up to the end of the message. */
+/** Acknowledges an AppendEntries: the follower's log now equals the leader's up to the last entry of the message. */
 export function acknowledge(context: RaftContext, event: AppendRequest): readonly RaftEffect[] {
   const { term } = context;
   const index = event.prevIndex + event.entries.length;

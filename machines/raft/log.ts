@@ -1,7 +1,7 @@
 import { invariant } from '../assert.ts';
 import type { Entry } from './events.ts';
 
-/** The entry before the first one in the log. All entries up to it were truncated (paper section 7). */
+/** The base of a log is the last entry that compaction has removed. The log begins after it (paper section 7). */
 export type LogBase = { readonly index: number; readonly term: number };
 
 /** The base of a complete log. Index 0 has term 0, as in the paper. */
@@ -22,7 +22,10 @@ export const NO_BASE: LogBase = { index: 0, term: 0 };
  */
 export type Log = {
   readonly base: LogBase;
-  /** The first one has the index `base.index + 1`. Those after `length` belong to other logs. */
+  /**
+   * The shared array of entries. Its first one has the log index `base.index + 1`. Entries with a log index above
+   * `length` belong to other logs that share the array.
+   */
   readonly entries: Entry[];
   /** The index of the last entry; that of the base if there is none. */
   readonly length: number;
@@ -52,8 +55,8 @@ export function compact(log: Log, through: number): Log {
 }
 
 /**
- * The request number of a placeholder. Nodes reject messages with this number, so a placeholder can never be replicated
- * by mistake.
+ * This request number marks a placeholder for an entry that was evicted from memory and is only on disk. Nodes reject
+ * messages with this number, so a placeholder can never be replicated by mistake.
  */
 const EVICTED = -1;
 
@@ -72,7 +75,10 @@ export function createEvictor(): (entry: Entry) => Entry {
   };
 }
 
-/** Replaces the entries up to and including `through` by placeholders. A durable checkpoint must cover them. */
+/**
+ * Frees memory by replacing the entries up to and including `through` with placeholders. The entries stay on disk, for
+ * lagging followers. A durable checkpoint must cover them.
+ */
 export function evict(log: Log, through: number): Log {
   const count = through - log.base.index;
   if (count <= 0) return log;
@@ -99,7 +105,10 @@ export function termAt(log: Log, index: number): number {
   return index === 0 ? 0 : entryAt(log, index).term;
 }
 
-/** @throws InvariantViolation when the log has no entry at `index` */
+/**
+ * Returns the entry at `index`.
+ * @throws InvariantViolation when the log has no entry at `index`
+ */
 export function entryAt(log: Log, index: number): Entry {
   const entry = index <= log.length ? log.entries[index - log.base.index - 1] : undefined;
   invariant(entry !== undefined, 'an index lies within the log', () => describeRange(log, { index }));
@@ -151,8 +160,8 @@ export function bytesOf(log: Log, from: number, to: number): number {
 }
 
 /**
- * The last entry of a message that starts at `from`, ends at `through` or earlier, and has about `maxBytes`. It has
- * at least one entry, which may be larger.
+ * Returns the last index of a batch of entries that starts at `from`, ends at `through` or earlier, and fits into
+ * `maxBytes`. The batch always has at least one entry, even if that is larger.
  */
 export function chunkEnd(log: Log, from: number, through: number, maxBytes: number): number {
   let bytes = entryAt(log, from).bytes;

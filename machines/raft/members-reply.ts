@@ -27,9 +27,9 @@ export function matchIndexes(context: RaftContext): { readonly [node: string]: n
 }
 
 /**
- * The latest membership that cannot be truncated: it is applied, or it follows a joint one, which a leader leaves only
- * after it was committed. The second case matters for a removed node, which may never learn that its removal was
- * committed.
+ * Returns the latest membership that no future leader can undo. That is one whose entry is applied, or one that follows
+ * a joint membership, because a leader ends joint consensus only after the joint entry is committed. The second case
+ * matters for a removed node, which may never learn that its removal was committed.
  */
 function findDecidedMembership(memberships: readonly MembershipAt[], appliedIndex: number): MembershipAt {
   const isDecided = ({ index }: MembershipAt, position: number) => {

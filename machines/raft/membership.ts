@@ -4,12 +4,15 @@ import { isLost, majority, reachedByMajority } from './quorum.ts';
 import type { Membership, MembershipAt } from './types.ts';
 
 /**
- * The members of a cluster, and which of them make a quorum (thesis chapter 4). While voters change, every decision
- * needs a majority of the old voters and one of the new (joint consensus, section 4.3). So the old and the new voters
- * cannot decide differently.
+ * This file defines the members of a cluster, and which of them make a quorum (thesis chapter 4). While the voters
+ * change, every decision needs a majority of the old voters and a majority of the new ones (joint consensus, section
+ * 4.3). So the two groups cannot decide differently.
  */
 
-/** What a node knows of its cluster: see the fields of `RaftContext`. */
+/**
+ * The fields of `RaftContext` that describe the cluster: the current membership, the other members, and all memberships
+ * in the log. They always change together.
+ */
 export type Cluster = {
   readonly membership: Membership;
   readonly peers: readonly string[];
@@ -70,7 +73,7 @@ export function isQuorumLost({ voters, outgoing }: Membership, refuses: (node: s
 }
 
 /**
- * The highest number that a quorum has reached.
+ * Returns the highest value that a quorum has reached, where a value is a match index or a ReadIndex round.
  * @param reached the number that a voter has reached
  * @returns in joint consensus, the lower one of the two majorities
  */
@@ -141,7 +144,9 @@ export function membershipAt(memberships: readonly MembershipAt[], index: number
   return found.membership;
 }
 
-/** The memberships that a log needs if it starts after `base`. */
+/**
+ * Drops the memberships that compaction up to `base` makes obsolete. The one in effect at `base` and later ones stay.
+ */
 export function sinceBase(memberships: readonly MembershipAt[], base: number): readonly MembershipAt[] {
   return memberships.filter((_, i) => {
     const next = memberships[i + 1];

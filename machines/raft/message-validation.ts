@@ -3,13 +3,15 @@ import type { RaftMessage } from './events.ts';
 import { lastIndex } from './log.ts';
 
 /**
- * Detects messages that no correct node of this cluster can have sent: those of a broken program, or of a person who types
- * them. The node ignores them. Otherwise it would have to stop, or a single message could stop its cluster for ever.
+ * This file detects messages that no correct node of this cluster can have sent, such as those of a faulty program or
+ * ones typed by hand. The node ignores them. Otherwise one such message could violate an invariant and stop the node,
+ * or block its cluster forever.
  */
 
 /**
- * The most terms that a cluster can begin while a node is away: one in every millisecond for 49 days. A node that adopted a
- * term near the largest integer could start no later one, and neither could any other node.
+ * The most by which a message's term may exceed the node's own. A cluster would need one election per millisecond for
+ * 49 days to get that far ahead. Without a limit, one message with a term near the largest integer would leave no terms
+ * for further elections.
  */
 const MAX_TERM_STEP = 2 ** 32;
 

@@ -6,25 +6,32 @@ import { bytesOf, chunkEnd, firstIndexOfTerm, type Log, lastIndex, lastIndexOfTe
 import { REPEATED_BYTES } from './settings.ts';
 
 /**
- * What a leader knows of each follower, and which entries to send it next. As in etcd, the leader first finds the entry at
- * which the logs diverge, with one message at a time (`probing`). Then it sends without waiting for responses, up to a
- * limit of messages and bytes (`replicating`). `snapshot-sender.ts` has the third state.
+ * This file tracks a leader's progress with each follower, and decides which entries to send next. As in etcd, the
+ * leader first finds the entry at which the logs diverge, with one message at a time (`probing`). Then it sends without
+ * waiting for responses, up to a limit of messages and bytes (`replicating`). `snapshot-sender.ts` has the third state,
+ * `snapshot`.
  */
 
 export const NO_APPENDS: readonly PlannedAppend[] = [];
 const NOTHING_INFLIGHT: Progress['inflight'] = [];
 
 /**
- * After a rejection the leader sends entries again, while their first copies may still fill the link. So the window
- * starts small, and grows with each acknowledgement, as in TCP's congestion avoidance (RFC 5681, section 3.1).
+ * The size to which a follower's congestion window shrinks when it rejects a message and has a large backlog. The
+ * leader then retransmits entries whose first copies may still fill the link. So the window starts small, and grows
+ * with each acknowledgement, as in TCP's congestion avoidance (RFC 5681, section 3.1).
  */
 const MIN_WINDOW_BYTES = 16 * 1024;
 const WINDOW_STEP_BYTES = 8 * 1024;
 
-/** A request for commit indexes lasts for this many checks of the quorum, and so for at least one election timeout. */
+/**
+ * When a follower asks to get each new commit index at once, the leader complies for this many quorum checks. That is
+ * at least one election timeout.
+ */
 const EAGER_CHECKS = 2;
 
-/** A new leader assumes that the follower has the whole log, and probes whether it does. */
+/**
+ * Creates a leader's initial progress for a follower. It assumes that the follower has the whole log, and probes that.
+ */
 export function createProgress(log: Log): Progress {
   return {
     state: 'probing',
@@ -75,7 +82,7 @@ export function copyProgress(progress: Progress): MutableProgress {
   };
 }
 
-/** Returns a copy in another state, which continues at `next` and waits for no response. */
+/** Returns a copy of the progress in another replication state, with `next` as its next index and nothing in flight. */
 export function enterState(state: ReplicationState, oldProgress: Progress, next: number): MutableProgress {
   const progress = copyProgress(oldProgress);
   progress.state = state;
@@ -85,21 +92,29 @@ export function enterState(state: ReplicationState, oldProgress: Progress, next:
   return progress;
 }
 
-/** Returns a copy whose follower gets a message at the end of this turn, with or without entries. */
+/**
+ * Returns a copy of the progress that makes the leader send a message at the end of this turn, even without entries.
+ */
 export function markDue(oldProgress: Progress): Progress {
   const progress = copyProgress(oldProgress);
   progress.due = 'now';
   return progress;
 }
 
-/** Returns a copy whose follower gets each commit index at once, for the next `EAGER_CHECKS` quorum checks. */
+/**
+ * Returns a copy of the progress that makes the leader send each new commit index at once, for the next `EAGER_CHECKS`
+ * quorum checks.
+ */
 export function markEager(oldProgress: Progress): Progress {
   const progress = copyProgress(oldProgress);
   progress.eagerChecks = EAGER_CHECKS;
   return progress;
 }
 
-/** Marks the followers of the majority that has just committed an entry or confirmed a round of reads as `quick`. */
+/**
+ * Sets each follower's `quick` flag to the result of `wasQuick`. The quick followers are those of the majority that has
+ * just committed an entry or confirmed reads. The leader sends to them first: see `planAppends`.
+ */
 export function markQuick(
   { peers, progress }: RaftContext,
   wasQuick: (progress: Progress) => boolean,
@@ -125,12 +140,14 @@ export type FollowerPlan = {
 };
 
 /**
- * The messages for a follower at the end of a turn, if the log has all entries that it needs. Without new entries, the
- * follower still gets a message if one is due, for example as a heartbeat, or if there is a new round of reads.
+ * Plans the AppendEntries messages for one follower at the end of a turn. The log must still have all entries that the
+ * follower needs. Without new entries, the follower gets an empty message if a heartbeat is due, or if there is a new
+ * ReadIndex round.
  *
- * A decision needs only a majority. So the followers that made the last majority get everything at once. The others get it
- * a few milliseconds later, in one message with what came since. If a quick follower fails, the others become quick.
- * A new commit index waits in the same way, unless the follower has asked for it.
+ * A commit needs only a majority. So the followers that made the last majority (the `quick` ones) get everything at
+ * once. The others get it a few milliseconds later, batched into one message. If a quick follower fails, another one
+ * completes the next majority, and becomes quick. A new commit index alone is batched in the same way, unless the
+ * follower has asked to get it at once.
  * @param round the latest round of reads that waits for a majority; 0 for none
  */
 export function planAppends(
@@ -189,7 +206,10 @@ function postpone(context: RaftContext, oldProgress: Progress, round: number): F
   return { progress, appends: NO_APPENDS, chunk: null };
 }
 
-/** Whether a message would tell the follower anything: entries, a round of reads, or a commit index. */
+/**
+ * Whether the leader has something new that it may send to a replicating follower: entries, a ReadIndex round, or a
+ * commit index.
+ */
 export function hasUnsentUpdates(
   { log, commitIndex, settings }: RaftContext,
   { state, next, inflight, windowBytes, sentRound, sentCommit }: Progress,
@@ -200,7 +220,7 @@ export function hasUnsentUpdates(
   return next <= lastIndex(log) && mayPipeline(inflight, windowBytes, settings);
 }
 
-/** Whether the follower may get another message with entries before it has responded to these. */
+/** Whether flow control allows another message with entries, given the messages and bytes that are still in flight. */
 function mayPipeline(
   inflight: Progress['inflight'],
   windowBytes: number | null,
@@ -301,8 +321,9 @@ function applyRejection(
 ): Progress {
   const { index: rejectedIndex, conflict } = response;
   const { state, match, next, recovery } = oldProgress;
-  // A recovering follower may have less than `match`, because that can come from a late response of an earlier
-  // incarnation. So may a follower that has discarded its log. The leader then probes from the beginning if necessary.
+  // The match index is normally a lower bound for the search, but two kinds of follower may have less. A recovering
+  // follower's `match` can come from a delayed response that it sent before it lost its log. And a follower may have
+  // discarded its log for a snapshot. For these, the leader probes back to the beginning if necessary.
   const mayLackMatch =
     (recovery !== null && match < recovery.since) || hasDiscardedMatch(oldProgress, response);
   const verifiedIndex = mayLackMatch ? 0 : match;
@@ -328,16 +349,16 @@ function applyRejection(
 }
 
 /**
- * Where a leader looks next for the entry at which the logs diverge. It skips a whole term at a time (paper section 5.3,
- * last paragraph). Each number is the term of an entry:
+ * Returns the next index that the leader tries after a follower's rejection. It skips a whole term at a time (paper
+ * section 5.3, last paragraph). Each number is the term of an entry:
  *
  *     index     1  2  3  4  5  6  7
  *     leader    1  1  1  3  3  3  3
  *     follower  1  1  1  2  2
  *
  * The leader first assumes that the follower has entry 7. The follower reports that its log ends at 5, then that its
- * entries of term 2 begin at 4. The leader has no entry of term 2, so it tries 4: the logs agree up to 3, and the follower
- * truncates 4 and 5. If the leader had entries of term 2, the logs could agree up to the last of them.
+ * entries of term 2 begin at 4. The leader has no entry of term 2, so it tries 4: the logs agree up to 3, and the
+ * follower truncates 4 and 5. If the leader had entries of term 2, the logs could agree up to the last of them.
  */
 function nextToTry(log: Log, conflict: { readonly term: number; readonly index: number }): number {
   if (conflict.term === 0) return conflict.index;
@@ -345,7 +366,10 @@ function nextToTry(log: Log, conflict: { readonly term: number; readonly index: 
   return lastIndexInTerm === 0 ? conflict.index : lastIndexInTerm + 1;
 }
 
-/** What a follower says about a `prevIndex` that does not match its log. */
+/**
+ * Returns the hint that a follower sends when it rejects `prevIndex`: the term of its own entry there, and its first
+ * index of that term. If its log is too short, the hint is term 0 and the index after its last entry.
+ */
 export function describeConflict(
   log: Log,
   prevIndex: number,

@@ -5,13 +5,16 @@ import { append, entryAt, type Log, lastIndex } from './log.ts';
 import { markEager } from './progress.ts';
 
 /**
- * How client requests enter a leader's log, each of them once. Nodes repeat requests that get no response, and networks
- * duplicate messages. Copies have the same origin and number.
+ * This file appends client requests to a leader's log, without duplicates. Nodes retry requests that get no response,
+ * and networks duplicate messages. The leader recognizes a copy by its origin and its number.
  */
 
 type Proposal = EventOf<RaftEvent, 'requests.proposed'>;
 
-/** Accepts a node's requests, and records whether its clients wait for the commit index. */
+/**
+ * Appends the writes that a node has submitted, and queues its reads. If that node's clients wait for entries to be
+ * applied, the leader also starts to send it each new commit index at once.
+ */
 export function acceptRequests(context: RaftContext, event: Proposal): Partial<RaftContext> {
   const patch = appendRequests(context, event);
   if (event.awaitsCommit !== true) return patch;

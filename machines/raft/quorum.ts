@@ -1,4 +1,4 @@
-/** Majorities. Any two majorities of the same voters share a voter. Raft's safety rests on this. */
+/** This file counts majorities. Raft is safe because any two majorities of the same voters share a voter. */
 
 /** How many of `size` voters make a majority: 1 of 1, 2 of 2, 2 of 3, 3 of 4, 3 of 5. */
 export function majority(size: number): number {

@@ -149,7 +149,10 @@ export const raftActions = {
 };
 
 export const raftGuards = {
-  /** The only voter, whose own vote is a majority. A recovering node may only lack the entry that added others. */
+  /**
+   * This node is the only voter, so its own vote is a majority. Its log must be intact, because a node that has lost
+   * entries may have lost the one that added other voters.
+   */
   isAlone: guard(
     (context) => isSoleVoter(context.membership, context.settings.id) && election.hasWholeLog(context),
   ),
@@ -177,7 +180,9 @@ export const raftGuards = {
   ),
   hasActiveMajority: guard(replication.hasActiveMajority),
   hasStalledDisk: guard(changes.hasStalledDisk),
-  /** The requests are for the leader of this term, or the durable entries are of this term. */
+  /**
+   * The event belongs to the current term: its requests were sent to this term's leader, or its entry is of this term.
+   */
   isForThisTerm: guard('requests.proposed', 'log.durable', ({ term }, event) => event.term === term),
   isTransferable: guard('transfer.requested', changes.isTransferable),
   /** This node is an old or a new voter in the latest membership of its log, and has its whole log. */

@@ -5,22 +5,25 @@ import { markQuick } from './progress.ts';
 import { countedMatch, countsForQuorum, isRecovering } from './recovery.ts';
 
 /**
- * Linearizable reads without the log (ReadIndex, thesis section 6.4). The leader serves a read from its applied state,
- * after a majority has confirmed that it still leads. It asks for this in numbered rounds. Reads that arrive together
- * share a round, and every AppendEntries carries the number of the latest one. So a busy leader needs no extra messages.
+ * This file implements linearizable reads that bypass the log (ReadIndex, thesis section 6.4). The leader serves a read
+ * from its applied state, after a majority has confirmed that it still leads. It asks for this in numbered rounds.
+ * Reads that arrive together share a round, and every AppendEntries carries the number of the latest one. So a busy
+ * leader needs no extra messages.
  */
 
 /**
- * Only one round is in progress at a time. Reads that arrive meanwhile share the next one, so rounds grow with the
- * load.
+ * The leader runs only one ReadIndex round at a time. Reads that arrive meanwhile share the next round, so the batches
+ * grow with the load.
  */
 const MAX_PENDING_ROUNDS = 1;
 
 const NO_ROUNDS: readonly ReadRound[] = [];
 
 /**
- * The reads that this node forwards to the leader of `term`. A recovering node marks them: it may have voted for a later
- * leader and forgotten that. The mark travels with the read, because any other message can be lost or late.
+ * Prepares the reads that this node forwards to the leader of `term`. The leader normally counts a forwarded read as
+ * this node's confirmation that it still leads. That is wrong if this node is in another term by now, or is recovering
+ * and may have forgotten a vote for a later leader. In these cases each read is marked with `needsRound`. The mark is
+ * on the read itself, because a separate message could be lost or late.
  */
 export function markForwarded(
   context: RaftContext,
@@ -32,9 +35,9 @@ export function markForwarded(
 }
 
 /**
- * Confirms the waiting reads that need no round. By forwarding a read in the leader's term, a follower also confirms
- * that this node still leads, unless it has marked the read with `needsRound`. In a cluster of three, the follower and
- * the leader are a majority.
+ * Confirms the waiting reads that need no ReadIndex round. A follower that forwards a read in the leader's term thereby
+ * confirms that this node still leads, unless it has marked the read with `needsRound`. If the leader and that follower
+ * are a majority, as in a cluster of three, the read can be served at once.
  */
 export function confirmForwarded({ reads, settings, membership, commitIndex, progress }: RaftContext): {
   reads: Reads;
@@ -50,8 +53,8 @@ export function confirmForwarded({ reads, settings, membership, commitIndex, pro
       origin = read.origin;
       const { node } = origin;
       const follower = Object.hasOwn(progress, node) ? progress[node] : undefined;
-      // A follower with an old copy of its disk does not know that it has lost votes. Only its responses can show that,
-      // so it counts once the leader has an acknowledgement from it.
+      // A follower that was restored from an old copy of its disk does not know that it has forgotten votes. Only log
+      // replication can reveal that, so the follower counts only after it has acknowledged entries to this leader.
       const isCounted = follower !== undefined && countedMatch(commitIndex, follower) > 0;
       isConfirmed = isQuorum(membership, (voter) => voter === settings.id || (isCounted && voter === node));
     }
@@ -62,7 +65,7 @@ export function confirmForwarded({ reads, settings, membership, commitIndex, pro
   return { reads: { round, pending, waiting }, confirmed: [{ round, index: commitIndex, reads: confirmed }] };
 }
 
-/** Starts a round with all waiting reads, unless another one is open. */
+/** Starts a ReadIndex round with all waiting reads, unless an earlier round still waits for its majority. */
 export function openRound({ reads, commitIndex }: Pick<RaftContext, 'reads' | 'commitIndex'>): Reads {
   if (reads.waiting.length === 0 || reads.pending.length >= MAX_PENDING_ROUNDS) return reads;
   const round = reads.round + 1;
@@ -87,8 +90,8 @@ export function confirmReads(context: RaftContext): Partial<RaftContext> {
   const highestConfirmed = confirmedRound(context);
   return {
     reads: { ...reads, pending: reads.pending.filter(({ round }) => round > highestConfirmed) },
-    // A response to a round does not wait for the disk, so it cannot show that a follower is slow. A round therefore
-    // only adds quick followers.
+    // A ReadIndex response does not wait for the follower's disk, so it says little about which followers commit
+    // fastest. A round can therefore mark more followers as `quick`, but never clears the mark.
     progress: markQuick(context, ({ quick, ackedRound }) => quick || ackedRound >= highestConfirmed),
     decided: decide({ confirmed: reads.pending.filter(({ round }) => round <= highestConfirmed) }),
   };

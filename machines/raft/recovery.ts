@@ -13,17 +13,21 @@ import { isVoter } from './membership.ts';
 import { copyProgress, createProgress } from './progress.ts';
 
 /**
- * What happens when a node has lost log entries that it had acknowledged: it was started without its data directory, or
- * with an old copy. It may also have forgotten its votes. So it could help to elect a leader that lacks committed entries.
+ * This file handles a node that has lost log entries that it had acknowledged, because it was started without its data
+ * directory or with an old copy. It may also have forgotten its votes. So it could help to elect a leader that lacks
+ * committed entries.
  *
- * The rule: such a node is *recovering*. It does not vote, and the leader does not count it. The leader appends an entry
- * when it learns of the loss. The node counts again when the other members have committed this entry, and the node has
- * it. From then on no candidate can win with a vote that the node has forgotten: one of the other voters has the entry,
- * and refuses (docs/decisions/0029-recovering-nodes.md).
+ * Such a node is *recovering*. It does not vote, and the leader does not count it towards any quorum. When the leader
+ * learns of the loss, it appends a no-op. It readmits the node once the other members have committed this entry, and
+ * the node has it. From then on no candidate can win with a vote that the node has forgotten, because one of the other
+ * voters has the entry, and refuses (docs/decisions/0029-recovering-nodes.md).
  */
 
 type ContextPatch = Partial<RaftContext>;
-/** The responses of a follower. Each can confirm a round of reads, so each says whether the follower is recovering. */
+/**
+ * A follower's response to its leader. Both kinds count towards the quorum for reads, so both must say whether the
+ * follower is recovering from lost entries.
+ */
 type FollowerResponse = AppendResponse | SnapshotResponse;
 
 /** Whether this node has lost entries, or starts with an empty disk and does not know whether it has. */
@@ -33,25 +37,33 @@ export function isRecovering({ snapshots }: Pick<RaftContext, 'snapshots'>): boo
 
 /**
  * Whether this node may vote or campaign. A recovering node may not, except in the first election of a cluster, in
- * which its log and the candidate's are both empty. A part of a snapshot shows that the cluster is not new.
+ * which its log and the candidate's are both empty. If it has received part of a snapshot, the cluster cannot be new,
+ * and the exception does not apply.
  */
 export function mayParticipate(context: RaftContext, candidateLastIndex: number): boolean {
   if (!isRecovering(context)) return true;
   return candidateLastIndex === 0 && lastIndex(context.log) === 0 && context.snapshots.incoming === null;
 }
 
-/** A node that takes part in the first election of a cluster has lost nothing, and counts from then on. */
+/**
+ * Ends the recovery of a node that takes part in the first election of a cluster. Its disk is empty because the cluster
+ * is new, so it has lost nothing.
+ */
 export function endRecoveryAtBootstrap({ snapshots }: RaftContext): RaftContext['snapshots'] {
   return snapshots.recovering === 0 ? snapshots : { ...snapshots, recovering: 0 };
 }
 
-/** Whether the leader's message shows that this node has lost entries: it had acknowledged more, or other ones. */
+/**
+ * Whether an AppendEntries shows that this node has lost entries. The leader's `match` says how far this node had
+ * acknowledged the log. Entries are lost if the log now ends before that index, or conflicts with the leader's at or
+ * before it.
+ */
 export function hasLostEntries(
   context: RaftContext,
   { match = 0, prevIndex, prevTerm }: AppendRequest,
 ): boolean {
   const { log, commitIndex } = context;
-  // The node has discarded those entries, and its vote still protects them.
+  // The node has discarded those entries on purpose, for a snapshot, and still votes as if it had them.
   if (match < awaitedIndex(context)) return false;
   if (match > lastIndex(log)) return true;
   return commitIndex < prevIndex && prevIndex <= match && termAt(log, prevIndex) !== prevTerm;
@@ -69,7 +81,10 @@ export function beginRecovery(
   };
 }
 
-/** Whether the leader, or the first candidate of a cluster, says that this incarnation lacks nothing. */
+/**
+ * Whether the message ends this node's recovery, because its `readmits` names this node's current incarnation. The
+ * leader sends that when the node has caught up, and so does the candidate in a cluster's first election.
+ */
 export function isReadmitted({ snapshots }: RaftContext, { readmits }: AppendRequest | VoteRequest): boolean {
   return snapshots.recovering !== 0 && readmits === snapshots.recovering;
 }
@@ -87,7 +102,9 @@ export function endRecovery(context: RaftContext, { from }: AppendRequest): Cont
   };
 }
 
-/** Writes that this node has begun or completed its recovery, and tells the operator. */
+/**
+ * Reports to the operator that a node's recovery has begun or ended. If it is this node, it also persists that fact.
+ */
 export function reportRecovery(context: RaftContext): readonly RaftEffect[] {
   const { recovery } = context.decided;
   if (recovery === null) return NO_EFFECTS;
@@ -104,17 +121,20 @@ export function persistHardState(context: RaftContext): readonly RaftEffect[] {
   return [{ type: 'persist', hardState, log: null }];
 }
 
-/** Whether the leader counts what the follower acknowledges. */
+/**
+ * Whether the follower's acknowledgements count towards a quorum. After it has lost entries, they count only when the
+ * entry that the leader appended for its recovery is committed, and the follower has it.
+ */
 export function countsForQuorum(commitIndex: number, { match, recovery }: Progress): boolean {
   return recovery === null || (commitIndex >= recovery.since && match >= recovery.since);
 }
 
-/** The last index that the follower has on its disk, as far as the leader counts it. */
+/** Returns the follower's match index for the purpose of quorums. It is 0 while the follower is recovering. */
 export function countedMatch(commitIndex: number, progress: Progress): number {
   return countsForQuorum(commitIndex, progress) ? progress.match : 0;
 }
 
-/** Whether the follower has just said that it is recovering. */
+/** Whether this response is the first in which this incarnation of the follower reports that it is recovering. */
 export function isNewRecovery({ recovery }: Progress, { recovering = 0 }: FollowerResponse): boolean {
   return recovering !== 0 && recovering !== recovery?.incarnation;
 }
@@ -133,7 +153,7 @@ export function beginReadmission(
   const log = append(context.log, [readmissionEntry]);
   const recovery = { incarnation: recovering, since: lastIndex(log) };
   const progress = { ...createProgress(log), snapshot: oldProgress.snapshot, recovery };
-  // In the first term of a cluster, a node that never responded before has only started late.
+  // A node that has acknowledged nothing in the cluster's first term has only started late, so no loss is reported.
   const isLoss = isVoter(membership, from) && (oldProgress.match > 0 || term > 1);
   return {
     log,
@@ -143,9 +163,10 @@ export function beginReadmission(
 }
 
 /**
- * Updates a follower's recovery status from its response. A rejected entry that the follower had acknowledged raises
- * the suspicion that it has lost entries, unless the response is late. So the leader's next message says what the
- * follower had, and the follower itself can tell.
+ * Updates the leader's record of a follower's recovery from its response. If the follower rejects an entry that it had
+ * acknowledged, it has either lost entries, or the response is a delayed one. The leader cannot tell which, so it only
+ * records a suspicion. Its next message carries the match index, which the follower checks against its own log. A later
+ * acknowledgement of enough entries ends the suspicion or the recovery.
  */
 export function updateRecovery(
   oldProgress: Progress,
@@ -166,7 +187,7 @@ export function updateRecovery(
   return withRecovery(newProgress, incarnation === 0 ? null : { incarnation, since: 0 });
 }
 
-/** Whether the leader neither suspects that the follower has lost entries, nor knows it. */
+/** Whether the leader considers the follower's log intact: it suspects no loss, and any recovery is over. */
 export function isRecoverySettled(recovery: Progress['recovery']): recovery is null {
   return recovery === null || (recovery.incarnation !== 0 && recovery.since === 0);
 }

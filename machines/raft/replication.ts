@@ -33,10 +33,13 @@ import {
 } from './recovery.ts';
 import * as sender from './snapshot-sender.ts';
 
-/** How a leader replicates its log, and when it commits (paper sections 5.3 and 5.4.2). */
+/** This file has the leader's side of log replication, and the rule for commits (paper sections 5.3 and 5.4.2). */
 
 type ContextPatch = Partial<RaftContext>;
-/** A copy of a leader's progress that is changed peer by peer. It has a key for each peer, even for one named `__proto__`. */
+/**
+ * A mutable copy of the leader's progress for all followers. It is copied from a record that already has every peer as
+ * an own key, so an assignment is safe even for a peer named `__proto__`.
+ */
 type ProgressRecord = { [node: string]: Progress };
 
 /**
@@ -206,7 +209,9 @@ export function majorityHoldsEntryOfThisTerm(context: RaftContext): boolean {
   return majorityIndex > commitIndex && termAt(log, majorityIndex) === term;
 }
 
-/** Commits every entry that a majority holds. The new ones are applied next. */
+/**
+ * Advances the commit index to the last entry that is durable on a majority. The next action applies the new entries.
+ */
 export function commit(context: RaftContext): ContextPatch {
   const applyFrom = context.commitIndex + 1;
   const commitIndex = majorityDurableIndex(context);
@@ -230,7 +235,10 @@ export function isFromPeer(context: RaftContext, event: AppendResponse | Snapsho
   return Object.hasOwn(context.progress, event.from);
 }
 
-/** Whether this leader has committed an entry of its own term. Only then does it know what is committed (thesis section 6.4). */
+/**
+ * Whether this leader has committed an entry of its own term. Only then is its commit index known to be up to date,
+ * which reads require (thesis section 6.4).
+ */
 export function isEstablished({ commitIndex, log, term }: RaftContext): boolean {
   return termAt(log, commitIndex) === term;
 }
@@ -241,8 +249,8 @@ export function markHeartbeat(context: RaftContext): ContextPatch {
 }
 
 /**
- * Marks the followers that still lack entries, the commit index or a read round to get a message at the end of this
- * turn.
+ * Ends the batching delay. Each follower whose message was postponed gets it at the end of this turn, if it still lacks
+ * entries, the commit index or a ReadIndex round.
  */
 export function endBatch(context: RaftContext): ContextPatch {
   const round = pendingRound(context.reads);
@@ -262,7 +270,10 @@ export function hasActiveMajority({ settings, membership, progress, commitIndex 
   return isQuorum(membership, (node) => node === settings.id || hasResponded(progress[node]!));
 }
 
-/** Starts the next check: from now on, each follower has to respond again, and the leader's disk has to confirm a write. */
+/**
+ * Starts a new interval of CheckQuorum by marking every follower as inactive until it responds again. It also notes
+ * whether a write to the leader's own disk is pending, so that the next check can detect a stalled disk.
+ */
 export function forgetActivity(context: RaftContext): ContextPatch {
   const resetActivity = (oldProgress: Progress) => {
     const progress = copyProgress(oldProgress);
@@ -286,12 +297,15 @@ export function forgetActivity(context: RaftContext): ContextPatch {
   };
 }
 
-/** Writes the new entries of this update. */
+/** Writes to disk the log entries that the preceding action has marked with `decided.persistFrom`. */
 export function persistLog({ log, decided }: RaftContext): readonly RaftEffect[] {
   return decided.persistFrom === 0 ? [] : writeFrom(log, decided.persistFrom);
 }
 
-/** Writes the entries of a leader that steps down before the end of its turn. */
+/**
+ * Writes the entries that a leader has appended in this turn, if it steps down before the usual write at the turn's
+ * end.
+ */
 export function persistUnwritten({ log, ownLog }: RaftContext): readonly RaftEffect[] {
   const { writtenIndex } = ownLog;
   return writtenIndex === lastIndex(log) ? [] : writeFrom(log, writtenIndex + 1);

@@ -2,7 +2,7 @@
 export type RaftSettings = {
   /** This node's name. */
   readonly id: string;
-  /** The number of this incarnation; 0 if unknown. */
+  /** The number that identifies this run of the node, and differs after each restart; 0 if unknown. */
   readonly incarnation: number;
   /** A node starts an election if it has not heard from a leader for a random time between this and twice this. */
   readonly electionTimeoutMs: number;
@@ -22,8 +22,8 @@ export type RaftSettings = {
    */
   readonly promotionLagEntries: number;
   /**
-   * A checkpoint is due once this many entries have been applied since the last one. A state of more than four times
-   * `checkpointBytes` raises both limits in proportion.
+   * A checkpoint is due once this many entries have been applied since the last one. If the state is larger than four
+   * times `checkpointBytes`, this limit and `checkpointBytes` both grow in proportion to the state.
    */
   readonly checkpointEntries: number;
   /** A checkpoint is also due once this many bytes of entries have been applied. */
@@ -31,11 +31,14 @@ export type RaftSettings = {
   /** The maximum number of entries to keep before a checkpoint, for followers that are slightly behind. */
   readonly trailingEntries: number;
   /**
-   * The size of the log that a leader may retain before its checkpoint for followers that are catching up, even if the
-   * state is smaller. A node without a disk never retains more.
+   * How many bytes of log before its checkpoint a leader may retain for a follower that is catching up, even if a
+   * snapshot would be smaller. On a node without a disk, this is also the upper limit.
    */
   readonly retainedBytes: number;
-  /** The size of the backlog that a leader retains for a follower that is down, as a share of the state's size. */
+  /**
+   * How much log a leader retains for a follower that is down, as a share of the state's size. A follower that has
+   * missed more gets a snapshot.
+   */
   readonly backlogShare: number;
   /**
    * How many consecutive quorum checks a follower may miss while catching up, before the leader abandons its
@@ -65,7 +68,8 @@ export const DEFAULT_LIMITS = {
 } as const;
 
 /**
- * The most bytes of entries or items in a repeated probe or chunk. A leader repeats both with each heartbeat.
- * Copies of a whole message would need 3 MB/s, and the queue of a slower link would grow without bound.
+ * The maximum payload of a retransmitted probe or snapshot chunk, in bytes. A leader retransmits both with every
+ * heartbeat until the follower responds. Full-size copies would need 3 MB/s, and would queue up without bound on a
+ * slower link.
  */
 export const REPEATED_BYTES = 8 * 1024;

@@ -7,9 +7,10 @@ import { clusterAt } from './membership.ts';
 import type { Checkpoint, IncomingSnapshot } from './types.ts';
 
 /**
- * How a follower receives a snapshot (paper figure 13). Chunks are addressed by key, not by offset, and are durable
- * before the follower acknowledges them. So it can continue after a restart. A new leader starts again: after a rolling
- * upgrade, two nodes may hold the same state in different items. The steps of the figure:
+ * This file has the follower's side of InstallSnapshot (paper figure 13). Chunks are addressed by key, not by offset,
+ * and are durable before the follower acknowledges them. So it can continue after a restart. With a new leader the
+ * transfer starts again, because after a rolling upgrade two nodes may divide the same state into different items. The
+ * steps of the figure are:
  *
  * - 1: `terms.ts` rejects messages of earlier terms.
  * - 2 to 5: a first chunk starts a new snapshot and replaces an earlier one; the others follow it.
@@ -45,8 +46,8 @@ export function mayDiscardState(context: RaftContext, event: SnapshotRequest): b
 }
 
 /**
- * Whether this is the last chunk. It has to wait while this node is writing a checkpoint of the state that the
- * snapshot replaces.
+ * Whether this is the snapshot's last chunk, and the node can install it now. It cannot while it is still writing a
+ * checkpoint of the state that the snapshot replaces. The leader then repeats the chunk.
  */
 export function completesSnapshot(context: RaftContext, event: SnapshotRequest): boolean {
   return event.next === null && context.snapshots.checkpointing === null && isExpectedChunk(context, event);
@@ -58,8 +59,9 @@ export function extendsSnapshot(context: RaftContext, event: SnapshotRequest): b
 }
 
 /**
- * Whether this is the next chunk. The first chunk of another snapshot is accepted if that is later, or comes from a
- * new leader. So a late copy of an abandoned snapshot cannot replace the current one.
+ * Whether this is the chunk that the follower needs next. During a transfer, it accepts the first chunk of another
+ * snapshot only if that snapshot is newer, or comes from a new leader. So a delayed chunk of an abandoned snapshot
+ * cannot replace the current one.
  */
 function isExpectedChunk({ snapshots, term }: RaftContext, { checkpoint, after }: SnapshotRequest): boolean {
   const { incoming } = snapshots;
@@ -76,7 +78,10 @@ function isSameSnapshot(
   return incoming.index === index && incoming.term === term && incoming.leaderTerm === leaderTerm;
 }
 
-/** Handles a snapshot that this node does not need. It still shows that all entries up to its index are committed. */
+/**
+ * Handles a snapshot whose entries this node already has. The node keeps its log, and advances its commit index to the
+ * snapshot's index, because a snapshot contains only committed entries.
+ */
 export function commitThroughSnapshot(context: RaftContext, event: SnapshotRequest): ContextPatch {
   const { commitIndex } = context;
   const newCommitIndex = Math.max(commitIndex, event.checkpoint.index);
@@ -92,8 +97,9 @@ export function commitThroughSnapshot(context: RaftContext, event: SnapshotReque
 }
 
 /**
- * Whether the disk has chunks of a snapshot that will never be completed: the term of its leader is over, or the log has
- * reached the snapshot. A node with an empty log keeps them, because they show that its cluster is not new.
+ * Whether the disk has chunks of a snapshot that will never be completed: the term of its leader is over, or the log
+ * has caught up with it. A node with an empty log keeps the chunks anyway. They are its only evidence that the cluster
+ * is not new, and keep it from voting in a first election.
  */
 export function hasUselessChunks(context: RaftContext): boolean {
   const { term, log, snapshots } = context;
@@ -107,7 +113,7 @@ export function abandonSnapshot({ snapshots }: RaftContext): ContextPatch {
   return { snapshots: { ...snapshots, incoming: null } };
 }
 
-/** Records the last key of the chunk. */
+/** Accepts a snapshot chunk, and records its last key as the point after which the transfer continues. */
 export function takeChunk(context: RaftContext, event: SnapshotRequest): ContextPatch {
   const { index, term } = event.checkpoint;
   return {
@@ -165,7 +171,7 @@ export function acknowledgeSnapshot(context: RaftContext, event: SnapshotRequest
   return [respond(context, event, null, true)];
 }
 
-/** Tells the leader the last key that this node has. */
+/** Asks the leader for the next chunk, by naming the last key that this node has received of this snapshot. */
 export function askForChunk(context: RaftContext, event: SnapshotRequest): readonly RaftEffect[] {
   const { incoming } = context.snapshots;
   const isReceiving = incoming !== null && isSameSnapshot(incoming, event.checkpoint, context.term);

@@ -5,10 +5,11 @@ import { applyMatch, copyProgress, enterState, type FollowerPlan, NO_APPENDS } f
 import { pendingRound } from './reads.ts';
 
 /**
- * How a leader sends a snapshot (paper figure 13). A follower that needs truncated entries receives the latest durable
- * checkpoint in chunks, one at a time. The leader sends the next chunk when the follower has responded to the last one, and
- * repeats an unacknowledged chunk with each heartbeat. The response names the key after which to continue. So lost, repeated
- * and late messages cost only time, and a follower that restarts continues where it was.
+ * This file has the leader's side of InstallSnapshot (paper figure 13). A follower that needs truncated entries
+ * receives the latest durable checkpoint in chunks, one at a time. The leader sends the next chunk when the follower
+ * has responded to the last one, and repeats an unacknowledged chunk with each heartbeat. The response names the key
+ * after which to continue. So lost, repeated and late messages cost only time, and a follower that restarts continues
+ * where it was.
  */
 
 /** Plans the message for a follower that needs truncated entries: the next chunk, or a heartbeat. */
@@ -35,7 +36,10 @@ export function planSnapshot(
   return { progress, appends: [{ to, prevIndex: 0, count: 0 }], chunk: null };
 }
 
-/** Starts with the latest checkpoint, unless the follower is receiving one that the log still continues. */
+/**
+ * Starts to send the latest checkpoint to the follower, as soon as it responds. A transfer in progress goes on as long
+ * as the log still has the entries that follow its checkpoint.
+ */
 function startSnapshotIfNeeded(
   { log, snapshots: { checkpoint } }: RaftContext,
   oldProgress: Progress,
@@ -54,8 +58,9 @@ function startSnapshotIfNeeded(
 }
 
 /**
- * How many more quorum checks a follower may miss before the leader abandons its transfer. One chunk on a slow link, or
- * the installation of a snapshot, can take longer than a check. A follower that was up to date gets none.
+ * Returns how many more quorum checks a follower may miss before the leader abandons its snapshot transfer. A follower
+ * that is behind the latest checkpoint gets this allowance, because one chunk on a slow link, or the installation of a
+ * snapshot, can take longer than a check. Other followers get none.
  */
 export function graceAfterCheck({ settings, snapshots }: RaftContext, progress: Progress): number {
   if (!progress.active) return Math.max(0, progress.grace - 1);

@@ -1,8 +1,8 @@
 import type { PeerMessage, RaftEvent, RaftMessage } from './events.ts';
 
 /**
- * Handles the term of a message, before the chart sees the message (paper section 5.1). So each role receives only
- * messages of its own term.
+ * Compares a message's term with the node's, and returns the event that the chart gets for it (paper section 5.1). This
+ * happens before the chart sees the message, so each role receives only messages of its own term.
  *
  * - A later term: the chart first gets `term.seen`, and decides whether to adopt that term. A node with a live leader
  *   does not adopt the term of a candidate (thesis section 4.2.3). Then the message is ignored.

@@ -1,10 +1,13 @@
 import type { Json } from '../json.ts';
 
-/** Members, checkpoints and snapshots, as the chart, messages and the disk use them. */
+/** These types describe members, checkpoints and snapshots. The chart, the messages and the disk all use them. */
 
 /** The members of the cluster. Each list is sorted, and has each node once. */
 export type Membership = {
-  /** Every decision needs a majority of these nodes. Empty only in a node that does not know its cluster yet. */
+  /**
+   * The voters. Every election and commit needs a majority of them. The list is empty only on a node that is joining a
+   * cluster, and has not learnt its members yet.
+   */
   readonly voters: readonly string[];
   /**
    * In joint consensus, the voters before the change: every decision also needs a majority of them. Otherwise empty.
@@ -17,9 +20,12 @@ export type Membership = {
 /** A membership, and the index of its entry in the log. */
 export type MembershipAt = { readonly index: number; readonly membership: Membership };
 
-/** The applied state at one index, on disk. The log up to there can be truncated. */
+/**
+ * A checkpoint is a copy of the applied state on disk, which allows the log up to its index to be truncated. This type
+ * identifies one, and does not contain the state.
+ */
 export type Checkpoint = {
-  /** The last applied entry. */
+  /** The index of the last entry that was applied to the state. */
   readonly index: number;
   /** The term of that entry. */
   readonly term: number;
@@ -44,7 +50,9 @@ export type IncomingSnapshot = {
   readonly leaderTerm: number;
 };
 
-/** The node that has sent an operator's request to the leader of `term`. */
+/**
+ * Identifies an operator's request, and the node that has forwarded it to the leader of `term` and awaits the outcome.
+ */
 export type Requester = {
   readonly node: string;
   readonly term: number;
@@ -53,18 +61,18 @@ export type Requester = {
   readonly number: number;
 };
 
-/** What a node must not forget, besides its log. */
+/** The state that a node must keep on disk besides its log (paper figure 2). */
 export type HardState = {
   readonly term: number;
   readonly votedFor: string | null;
-  /** The node has lost entries. Left out if it has not. */
+  /** True while the node is recovering from lost log entries, so that a restart does not let it vote too early. */
   readonly recovering?: boolean;
 };
 
-/** What a leader tells a follower that has lost entries, or may have. */
+/** The fields that a leader adds to an AppendEntries for a follower that has lost entries, or may have. */
 export type RecoveryNotice = {
-  /** The leader suspects a loss: up to where the follower had acknowledged entries. */
+  /** The highest index that the follower had acknowledged. Set if the leader suspects that it lost entries. */
   readonly match?: number;
-  /** This incarnation of the follower had lost entries, and has everything again. */
+  /** The incarnation of the follower whose recovery is complete. Set once it has caught up, and may vote again. */
   readonly readmits?: number;
 };
