@@ -11,7 +11,8 @@ import { type VersionVector, vectorOf } from './version-vector.ts';
  * because single siblings have none.
  *
  * The conflict store cannot meet these conditions: a replica may lose its memory, and a client may have read only one
- * sibling. So it uses machines/register/versions.ts (docs/decisions/0012-version-vector-actors.md).
+ * sibling. So it does not use this type, but machines/register/versions.ts
+ * (docs/decisions/0012-version-vector-actors.md).
  */
 export type DottedSet<V> = readonly DottedEntry<V>[];
 
@@ -24,19 +25,22 @@ export type DottedEntry<V> = {
   readonly values: readonly V[];
 };
 
-/** The paper's `join`: the events that the set contains or has replaced. A client sends it with its next write. */
+/**
+ * Returns the causal context of the set (`join` in the paper): a version vector of all writes that the set contains or
+ * has replaced. A client sends it with its next write.
+ */
 export function contextOf<V>(set: DottedSet<V>): VersionVector {
   return vectorOf(set.map(({ replica, count }) => [replica, count]));
 }
 
-/** The siblings, by replica, latest first. */
+/** Returns the concurrent values (siblings), ordered by replica, and latest first within each replica. */
 export function valuesOf<V>(set: DottedSet<V>): readonly V[] {
   return set.flatMap(({ values }) => values);
 }
 
 /**
- * The paper's `sync`: merges two sets. A value stays if neither of them has replaced it. Commutative, associative and
- * idempotent.
+ * Merges two sets (`sync` in the paper). A value stays if neither set has replaced it. The merge is commutative,
+ * associative and idempotent.
  */
 export function sync<V>(a: DottedSet<V>, b: DottedSet<V>): DottedSet<V> {
   const entries = new Map(a.map((entry) => [entry.replica, entry]));
@@ -48,8 +52,8 @@ export function sync<V>(a: DottedSet<V>, b: DottedSet<V>): DottedSet<V> {
 }
 
 /**
- * The paper's `discard` and `event`: a write at a replica. It removes the siblings that the context covers, and adds
- * the new value with the next event of the replica.
+ * Applies a client's write at a replica (`discard` and `event` in the paper). It removes the siblings that the context
+ * covers, and adds the new value with the replica's next event number.
  *
  * @param context what the client has seen, which may include events that this replica does not know
  */
@@ -71,7 +75,9 @@ export function update<V>(
   ]);
 }
 
-/** Whether `b` contains everything in `a`: the paper's order of clocks. */
+/**
+ * Whether `b` knows everything that `a` knows, so that merging `a` into it changes nothing. This is the paper's order.
+ */
 export function isKnownTo<V>(a: DottedSet<V>, b: DottedSet<V>): boolean {
   return sync(a, b).every(({ replica, count, values }) => {
     const entry = b.find((other) => other.replica === replica);

@@ -1,6 +1,6 @@
 /**
- * Hybrid logical clocks (Kulkarni, Demirbas, Madappa, Avva, Leone, "Logical Physical Clocks", 2014, figure 5): the
- * highest physical time that a node knows, and a counter for events at the same physical time.
+ * A hybrid logical clock's time consists of the highest physical time that a node knows, and a counter for events at
+ * that physical time (Kulkarni, Demirbas, Madappa, Avva, Leone, "Logical Physical Clocks", 2014, figure 5).
  *
  * If one event can have influenced another, it has the lower time, as with Lamport's clock. The physical part is
  * never behind the node's own clock, and never ahead of the fastest clock that it has heard of. A node refuses times
@@ -16,14 +16,14 @@ export type HybridTime = {
 /** The time before the first event. */
 export const HYBRID_ZERO: HybridTime = { physicalMs: 0, logical: 0 };
 
-/** The result of a received time: accepted, or refused because it is too far ahead. */
+/** The result of `receive`: the node's new time, or a refusal because the message's time is too far ahead. */
 export type HybridReceipt =
   | { readonly accepted: true; readonly time: HybridTime }
-  /** The clock stays as it was. */
+  /** The message's time was `aheadMs` ahead of the wall clock, which is too far. The node's clock stays as it was. */
   | { readonly accepted: false; readonly aheadMs: number };
 
 /**
- * The time of a node's next event, which may be the sending of a message.
+ * Returns the time of a node's next local event, such as the sending of a message.
  *
  * @param nowMs the node's wall clock in milliseconds, which may stop or go back
  */
@@ -33,7 +33,7 @@ export function tick(last: HybridTime, nowMs: number): HybridTime {
 }
 
 /**
- * The time at which a node receives a message.
+ * Advances a node's clock past the time of a received message, unless that time is too far ahead of its wall clock.
  *
  * @param sentAt the sender's time when it sent the message
  * @param maxDriftMs how far the physical part of `sentAt` may be ahead of this node's wall clock
@@ -47,13 +47,16 @@ export function receive(
   const aheadMs = sentAt.physicalMs - nowMs;
   if (aheadMs > maxDriftMs) return { accepted: false, aheadMs };
   const physicalMs = Math.max(last.physicalMs, sentAt.physicalMs, nowMs);
-  // Continue after the counters with the same physical time. Without one, start at 0.
+  // The new counter exceeds those of the two times that have this physical time. If neither has it, it starts at 0.
   const counters = [last, sentAt].filter((time) => time.physicalMs === physicalMs);
   const logical = Math.max(-1, ...counters.map((time) => time.logical)) + 1;
   return { accepted: true, time: { physicalMs, logical } };
 }
 
-/** Negative if `a` is lower. Two nodes may have the same time. For a total order, compare their names, too. */
+/**
+ * Compares two hybrid times, and returns a negative number if `a` is earlier. Two nodes may have the same time, so a
+ * total order must also compare their names.
+ */
 export function compareHybrid(a: HybridTime, b: HybridTime): number {
   return a.physicalMs === b.physicalMs ? a.logical - b.logical : a.physicalMs - b.physicalMs;
 }

@@ -7,7 +7,10 @@
  */
 export type LamportTime = number;
 
-/** The time of an event, and its node. No node has two events at one time, so stamps order all events. */
+/**
+ * A stamp is the Lamport time of an event with the name of its node. No node has two events at one time, so stamps
+ * order all events totally.
+ */
 export type LamportStamp = { readonly time: LamportTime; readonly node: string };
 
 /** Rule IR1: the time of a node's next event, which may be the sending of a message. */

@@ -1,6 +1,7 @@
 /**
- * A clock that knows its own error (TrueTime: Corbett et al., "Spanner: Google's Globally-Distributed Database",
- * 2012, section 3), and commit wait (section 4.1.2).
+ * An interval is the reading of a clock that knows its own error: true time lies between its bounds. This file models
+ * TrueTime and commit wait (Corbett et al., "Spanner: Google's Globally-Distributed Database", 2012, sections 3 and
+ * 4.1.2).
  *
  * If each clock is within its error bound, and each write is acknowledged after its commit wait, then a write that
  * starts after another was acknowledged has the higher timestamp. If a clock is further off than its bound, this
@@ -29,7 +30,8 @@ export function isAhead(now: Interval, timestampMs: number): boolean {
 }
 
 /**
- * The timestamp of a commit ("Start"): not below true time, and above the last one of this node.
+ * Chooses the timestamp of a commit by Spanner's "Start" rule. It is not below true time, and is above the last
+ * timestamp of this node.
  *
  * @param last the last timestamp of this node in milliseconds; null before the first
  */
@@ -38,8 +40,8 @@ export function commitTimestamp(now: Interval, last: number | null): number {
 }
 
 /**
- * How long to wait before a commit is acknowledged ("Commit Wait"), in whole milliseconds. Then its timestamp has
- * certainly passed. For a new timestamp this is twice the error of the clock.
+ * Returns how many whole milliseconds a node must wait before it acknowledges a commit, by Spanner's "Commit Wait"
+ * rule. After that, the timestamp has certainly passed. For a new timestamp, the wait is twice the error of the clock.
  */
 export function commitWait(now: Interval, timestampMs: number): number {
   return hasPassed(now, timestampMs) ? 0 : Math.floor(timestampMs - now.earliest) + 1;

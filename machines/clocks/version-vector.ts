@@ -7,16 +7,17 @@
  *     n2 has seen it       {n1: 1, n2: 1}    after the first
  *     n3 has seen nothing  {n3: 1}           concurrent with both
  *
- * This requires that each event has its own number, and that each actor's events build on its earlier ones. The sets of
- * dotted.ts need only the first of these conditions.
+ * This works only if no two events of an actor share a number, and each event of an actor follows its earlier ones
+ * causally. The dotted version vectors of dotted.ts need only the first of these conditions.
  */
 
 /** An actor, and the number of its latest event. */
 export type VectorEntry = readonly [actor: string, count: number];
 
 /**
- * A vector. Its entries are in the order of the actors' names (in code units), each actor has one, and all counts are
- * at least 1. So equal vectors have equal texts. A list has no special names, unlike an object with `__proto__`.
+ * A version vector, as a list of entries. The entries are sorted by actor (in code units), each actor has at most one,
+ * and all counts are at least 1. So equal vectors have equal JSON. It is a list because an object would mishandle an
+ * actor named `__proto__`.
  */
 export type VersionVector = readonly VectorEntry[];
 
@@ -26,8 +27,8 @@ export type Order = 'equal' | 'before' | 'after' | 'concurrent';
 export const EMPTY_VECTOR: VersionVector = [];
 
 /**
- * The vector of these entries, in any order. Of two entries for one actor, the higher count stays. Counts of 0 are
- * left out.
+ * Builds a vector from entries in any order. Of two entries for one actor, the higher count stays. Counts of 0 are left
+ * out.
  */
 export function vectorOf(entries: Iterable<VectorEntry>): VersionVector {
   const counts = new Map<string, number>();
@@ -52,7 +53,9 @@ export function increment(vector: VersionVector, actor: string): VersionVector {
   return join(vector, [[actor, countOf(vector, actor) + 1]]);
 }
 
-/** Takes the higher count for each actor. Commutative, associative and idempotent. */
+/**
+ * Merges two vectors by taking the higher count for each actor. The merge is commutative, associative and idempotent.
+ */
 export function join(a: VersionVector, b: VersionVector): VersionVector {
   return vectorOf([...a, ...b]);
 }

@@ -1,13 +1,13 @@
 /**
- * Timestamps from a node's wall clock. They always increase, even if the clock stops or goes back. They do not follow
- * the timestamps of other nodes: a node whose clock is behind keeps losing to one whose clock is ahead. That is the
- * weakness of last-writer-wins; a hybrid clock (hybrid.ts) does not have it.
+ * This file issues the timestamps for last-writer-wins from a node's wall clock. They always increase, even if the
+ * clock stops or goes back. They do not follow the timestamps of other nodes, so the writes of a node whose clock is
+ * behind keep losing to those of a node whose clock is ahead. A hybrid clock (hybrid.ts) does not have this weakness.
  */
 
 /** The last time that a JavaScript date can have, in seconds since 1970 (ECMA-262, "Time Values and Time Range"). */
 export const MAX_TIMESTAMP_SECONDS = 8.64e12;
 
-/** The distance of two timestamps if the clock has not moved: one microsecond. */
+/** The amount by which a timestamp exceeds the previous one if the clock has not advanced: one microsecond. */
 const STEP_SECONDS = 1e-6;
 
 /**
@@ -23,13 +23,13 @@ export function nextTimestamp(nowMs: number, last: number | null): number {
   return Math.min(Math.max(next, 0), MAX_TIMESTAMP_SECONDS);
 }
 
-/** A microsecond after `ts`. For large numbers, where rounding would lose that, the next higher double. */
+/** Returns `ts` plus a microsecond, or the next higher double if `ts` is so large that rounding would lose the step. */
 function timestampAfter(ts: number): number {
   const next = ts + STEP_SECONDS;
   return next > ts ? next : nextDouble(ts);
 }
 
-/** The next higher double of a non-negative one: its bits, read as an integer, plus one. */
+/** Returns the smallest double above a non-negative `value`, by adding one to its bits as an integer. */
 function nextDouble(value: number): number {
   const view = new DataView(new ArrayBuffer(8));
   view.setFloat64(0, value);
