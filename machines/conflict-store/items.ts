@@ -4,23 +4,28 @@ import type { LwwEntry } from '../register/lww-entry.ts';
 import type { Versions } from '../register/versions.ts';
 
 /**
- * One key of the conflict store in one of the two modes, with all its content. Nodes compare and send items. `name`
- * is the canonical text of the key.
+ * An item is the unit that nodes of the conflict store compare and replicate: all data of one key in one mode, either
+ * last-writer-wins (`lww`) or version vectors (`vv`). `name` is the canonical JSON of the key.
  */
 export type Item =
   | { readonly kind: 'lww'; readonly name: string; readonly entry: LwwEntry }
   | { readonly kind: 'vv'; readonly name: string; readonly versions: Versions };
 
-/** An item without field names, as nodes store and send it. Its id names the mode and the key. */
+/**
+ * The compact form in which nodes store and send an item: tuples instead of objects. `id` names the mode and the key.
+ */
 export type PackedItem = readonly [id: string, content: PackedEntry | readonly PackedSlot[]];
 
-/** A last-writer-wins entry. A deletion has no value. */
+/** The compact form of a last-writer-wins entry. A deletion has only its timestamp. */
 export type PackedEntry =
   | readonly [ts: number]
   | readonly [ts: number, value: Json]
   | readonly [ts: number, value: Json, event: VectorEntry];
 
-/** The latest write of one actor. It has no value if it was replaced. */
+/**
+ * The compact form of one writer's latest write to a key in mode vv (a `Slot`). It has no value if a later write has
+ * replaced it, or if it was a deletion.
+ */
 export type PackedSlot =
   | readonly [actor: string, count: number]
   | readonly [actor: string, count: number, value: Json, vc: VersionVector];

@@ -1,6 +1,9 @@
 import type { Json } from '../json.ts';
 
-/** The operations of the conflict store, and their outcomes. Lists of pairs stand for maps, so everything is JSON. */
+/**
+ * These types describe the operations of the conflict store, and their outcomes. They use lists of pairs in place of
+ * maps, so that everything is JSON.
+ */
 
 /** The conflict resolution modes: last-writer-wins and version vectors. */
 export const MODES = ['lww', 'vv'] as const;
@@ -12,12 +15,17 @@ export type VectorPairs = readonly (readonly [actor: string, count: number])[];
 /** An entry that a client copies from another store. A deleted one has the value null. */
 export type MergedEntry = { readonly ts: number; readonly deleted: boolean; readonly value: Json };
 
-/** A change of one key. In mode lww, that of a session always replaces the entry that its node holds. */
+/**
+ * The fields that a write and a deletion share. In mode lww, a change with `isInSession` gets a timestamp above that of
+ * the node's current entry. So it always wins on that node, and the session can read its own write.
+ */
 type Change = { readonly key: Json; readonly context: VectorPairs; readonly isInSession?: boolean };
 
-/** The operations of a client. `context` is what the client has seen of the key. */
+/** The operations that a client can request. `context` is the version vector of what the client has seen of the key. */
 export type StoreOperation =
-  /** A plain write, read or delete uses the node's mode. */
+  /**
+   * `kv_write`, `kv_read` and `kv_delete` use the node's current mode. The `vv_` operations always use version vectors.
+   */
   | ({ readonly type: 'kv_write'; readonly value: Json } & Change)
   | { readonly type: 'kv_read'; readonly key: Json }
   | ({ readonly type: 'kv_delete' } & Change)
@@ -30,7 +38,7 @@ export type StoreOperation =
 /** One of the values of a key, and the version vector of its write. */
 export type Sibling = { readonly value: Json; readonly vc: VectorPairs };
 
-/** The outcomes of these operations. `reply` is the type of the reply. */
+/** The outcomes of the conflict store's operations. `reply` is the `type` of the message that the client gets. */
 export type StoreOutcome =
   | { readonly type: 'stamped'; readonly reply: 'write_ok' | 'kv_delete_ok'; readonly ts: number }
   | {

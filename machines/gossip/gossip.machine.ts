@@ -5,10 +5,13 @@ import { fraction, nextRandom, type RandomState } from '../random.ts';
 import { type Findings, isNothing } from './messages.ts';
 
 /**
- * How one node keeps the conflict store of another one up to date. It sends each change at once, without an
- * acknowledgement. From time to time the two compare all their items, which repairs lost messages. A comparison is a
- * round of requests and responses (src/replica/gossip/anti-entropy.ts). If a message is lost, the round ends, and the
- * next one starts from the beginning. The responding node keeps no state between the requests of a round.
+ * The gossip chart keeps one peer of the conflict store up to date. The node pushes each change to the peer at once,
+ * and does not wait for an acknowledgement. From time to time the two also compare all their items (anti-entropy),
+ * which repairs the effects of lost pushes.
+ *
+ * A comparison is a round of requests and responses (src/replica/gossip/anti-entropy.ts). If a message is lost, the
+ * round ends, and the next one starts from the beginning. The responding node keeps no state between the requests of a
+ * round.
  *
  * A node sends nothing until it has heard from the other one, or has given it time to start.
  */
@@ -18,15 +21,17 @@ export type GossipContext = {
   /** How long a round waits for a response. */
   readonly replyTimeoutMs: number;
   readonly random: RandomState;
-  /** The time until the next round: about the interval, so that nodes do not all start at the same time. */
+  /**
+   * The time until the next anti-entropy round. It is `intervalMs` with jitter, so that nodes do not start together.
+   */
   readonly waitMs: number;
-  /** The latest round. Responses to earlier ones are ignored. */
+  /** The number of the latest anti-entropy round. Responses to earlier rounds are ignored. */
   readonly round: number;
   /** The number of the latest request in this round. Requests have even numbers, and responses odd ones. */
   readonly step: number;
-  /** A message in this round was truncated. */
+  /** True if a message of this round was cut off at the size limit, so that some differences may remain. */
   readonly cut: boolean;
-  /** This round has repaired a difference. */
+  /** True if this round has transferred at least one item, in either direction. */
   readonly repaired: boolean;
 };
 
@@ -39,14 +44,14 @@ export type GossipInput = {
 
 export type GossipEvent =
   | { readonly type: 'start.timeout' }
-  /** The first message of an incarnation of the other node has arrived. */
+  /** The first message from the peer since its latest start has arrived. */
   | { readonly type: 'peer.met' }
   | { readonly type: 'tick.timeout' }
   | { readonly type: 'reply.timeout' }
-  /** This node is catching up or about to stop, and should not wait for its timer. */
+  /** Start an anti-entropy round now instead of at the next tick, for example because this node is about to stop. */
   | { readonly type: 'round.requested' }
   | { readonly type: 'items.changed'; readonly items: readonly PackedItem[] }
-  /** A request of the other node has arrived. `response` is what this node has found for it. */
+  /** The peer has sent an anti-entropy request. `response` has the differences that this node has found for it. */
   | {
       readonly type: 'step.asked';
       readonly round: number;
@@ -54,8 +59,8 @@ export type GossipEvent =
       readonly response: Findings;
     }
   /**
-   * A response of the other node has arrived. `response` is what this node has found for it, and becomes its next
-   * request.
+   * The peer has responded to this node's anti-entropy request. `response` has the differences that this node has found
+   * in turn, which become its next request.
    */
   | {
       readonly type: 'step.replied';
@@ -64,7 +69,7 @@ export type GossipEvent =
       readonly response: Findings;
       /** The number of items in the response. */
       readonly received: number;
-      /** The response was truncated. */
+      /** True if the peer's response was cut off at the size limit. */
       readonly cut: boolean;
     };
 
@@ -80,7 +85,7 @@ export type GossipEffect =
    * had when the round began.
    */
   | { readonly type: 'ended'; readonly cut: boolean }
-  /** Send the statements about tombstones. */
+  /** Send the peer this node's pending statements about which tombstones can be removed (tombstone.machine.ts). */
   | { readonly type: 'tell' }
   | { readonly type: 'timer.set'; readonly timer: GossipTimer; readonly ms: number }
   | { readonly type: 'timer.clear'; readonly timer: GossipTimer };
@@ -104,12 +109,14 @@ function createContext({ input }: { input: GossipInput }): GossipContext {
   };
 }
 
-/** A random time between three and five quarters of the interval. */
+/** Draws the time until the next round, between 0.75 and 1.25 times the interval. */
 function drawWait({ intervalMs, random }: GossipContext): Partial<GossipContext> {
   return { waitMs: intervalMs * (0.75 + fraction(random) / 2), random: nextRandom(random) };
 }
 
-/** The result of the round so far, including this response. */
+/**
+ * Returns whether the round has had a truncated message, and whether it has transferred items, including this response.
+ */
 function roundResult(
   { cut, repaired }: GossipContext,
   event: ResponseEvent,

@@ -3,33 +3,41 @@ import type { Item, PackedItem } from '../conflict-store/items.ts';
 import type { Lineage } from '../register/lineage.ts';
 
 /**
- * The messages between the nodes of the conflict store. The id of an item (`itemId`) is a letter for its mode, and
- * the canonical text of its key. Digests and hashes have 16 hexadecimal digits. An empty range has the digest `''`.
+ * These types describe the messages between the nodes of the conflict store. The id of an item (`itemId`) is a letter
+ * for its mode, followed by the canonical JSON of its key. Digests and hashes have 16 hexadecimal digits. An empty
+ * range has the digest `''`.
  */
 
 /**
- * The fields of every message, by which a node rejects messages of earlier incarnations (src/replica/gossip/link.ts).
+ * Every gossip message has these fields. They let the receiver reject stale messages, such as those from before a
+ * restart of either node (src/replica/gossip/link.ts).
  */
 export type LinkFields = {
   readonly from: string;
-  /** The incarnation of the sender. A later one has a higher number. */
+  /** The sender's epoch, a number that rises each time the sender restarts. */
   readonly epoch: number;
-  /** The latest incarnation of the receiver that the sender knows; 0 for none. */
+  /** The receiver's latest epoch, as far as the sender knows; 0 if it knows none. */
   readonly to: number;
-  /** How many batches of statements the sender has sent to the receiver, including this message. */
+  /**
+   * A counter that the sender raises with each batch of tombstone statements. Once the receiver has seen a value, it
+   * rejects messages with a lower one. So a delayed write cannot arrive after a statement that it was deleted.
+   */
   readonly fence: number;
-  /** The digest of the sender's metadata. The receiver accepts items only after it has merged that metadata. */
+  /** The digest of the sender's cluster metadata. The receiver accepts items only after it has merged that metadata. */
   readonly digest: string;
 };
 
-/** What all nodes of a cluster share, apart from their items. */
+/** The metadata of a conflict store's cluster, which nodes exchange and merge separately from the keys. */
 export type Metadata = {
-  /** A random name, chosen when all initial members have met; null until this node has learnt it. */
+  /** The cluster's random id, chosen when all initial members have met; null until this node has learnt it. */
   readonly id: string | null;
-  /** How often each node was added or removed. An odd number means that it is a member. */
+  /**
+   * For each node, how often it has been added to the cluster or removed from it. An odd count means that it is a
+   * member. Two nodes merge these counts like version vectors.
+   */
   readonly memberships: VersionVector;
   readonly lineage: Lineage;
-  /** Omitted until there is a key. Only `actorum serve` creates any. */
+  /** The secrets for signing contexts and session tokens; left out if there are none. Only `actorum serve` has any. */
   readonly signingKeys?: SigningKeys;
 };
 
@@ -39,32 +47,40 @@ export type Metadata = {
  */
 export type SigningKeys = { readonly [name: string]: string };
 
-/** Consecutive events of one node: those that the clock `to` includes, and the clock `from` does not. */
+/** A range of consecutive writes of one node: those that the vector `to` includes, and the vector `from` does not. */
 export type EventRange = { readonly from: VersionVector; readonly to: VersionVector };
 
-/** The state of a node as a whole. */
+/** A node's summary of its own state, which it sends with each anti-entropy response. */
 export type Summary = {
-  /** The events that it has merged (src/replica/gossip/node-clock.ts). */
+  /** The node clock: a version vector of the writes that the node has merged (src/replica/gossip/node-clock.ts). */
   readonly clock: VersionVector;
-  /** Whether it has ever caught up with the cluster since it started empty. */
+  /** Whether the node has caught up with the cluster at least once since it started without data. */
   readonly isFilled: boolean;
-  /** The latest timestamp of a removed tombstone that it knows of, in seconds; null for none. */
+  /** The highest timestamp of any removed tombstone that the node knows of, in seconds; null for none. */
   readonly removedTs: number | null;
-  /** Whether it lacks the space for new items of its peers. */
+  /** Whether the node has no space left for new items from its peers. */
   readonly isFull: boolean;
-  /** Its wall clock, in milliseconds since 1970. */
+  /** The node's wall clock, in milliseconds since 1970. */
   readonly wallMs: number;
-  /** The number of its items. */
+  /** The number of items that the node stores. */
   readonly size: number;
 };
 
-/** A range of items: all whose hashed id starts with these hexadecimal digits, at most 8. */
+/**
+ * A prefix names a range of items: all whose hashed id starts with these hexadecimal digits. It has at most 8 digits.
+ */
 export type Prefix = string;
 
-/** One digest for the whole range, or sixteen for its parts by the next digit. */
+/**
+ * A node of the Merkle tree over the items. It has either one digest for the whole range, or sixteen digests for its
+ * subranges, one for each next hexadecimal digit.
+ */
 export type RangeDigests = readonly [range: Prefix, digests: readonly string[]];
 
-/** The items of the sender in a range, from the id `from` to before the id `until`; null for the end of the range. */
+/**
+ * Lists the id and the hash of each item that the sender has in a range, so that the receiver can find the items that
+ * differ. The list covers the ids from `from` to before `until`, or to the end of the range if `until` is null.
+ */
 export type RangeList = {
   readonly range: Prefix;
   readonly from: string;
@@ -72,7 +88,10 @@ export type RangeList = {
   readonly entries: readonly (readonly [id: string, hash: string])[];
 };
 
-/** One step of a comparison, in either direction. */
+/**
+ * The payload of an anti-entropy request or response. It has digests and lists of ranges for the receiver to compare
+ * next, and the items that are already known to differ.
+ */
 export type Findings = {
   readonly ranges: readonly RangeDigests[];
   readonly lists: readonly RangeList[];
@@ -80,7 +99,7 @@ export type Findings = {
   readonly items: readonly PackedItem[];
   /** The ids of items that the sender lacks, or has with other content. */
   readonly wants: readonly string[];
-  /** The message was truncated. The next round finds the remaining differences. */
+  /** True if the message was cut off at the size limit. A later round finds the remaining differences. */
   readonly cut: boolean;
 };
 
@@ -92,28 +111,33 @@ export function isNothing({ ranges, lists, items, wants }: Findings): boolean {
 }
 
 /**
- * What a node states about a tombstone. `expired`: it agrees to the removal. `stable`: it knows that all nodes agree.
- * See tombstone.machine.ts.
+ * The two statements that a node makes to its peers before a tombstone is removed. `expired` says that the node has the
+ * tombstone, and agrees to its removal. `stable` says that it knows that all nodes agree. See tombstone.machine.ts.
  */
 export type Stage = 'expired' | 'stable';
 export type Statement = readonly [id: string, hash: string, stage: Stage];
 
 export type GossipMessage = LinkFields &
-  /** Introduces the sender. With epoch 0, it only asks for the hello of the receiver. */
+  /** `gossip.hello` introduces the sender to a peer. With epoch 0, it only asks the peer for its own hello. */
   (
     | { readonly type: 'gossip.hello'; readonly metadata: Metadata }
-    /** What has changed at the sender in its last turn. With `span`, the items include all events in it. */
+    /**
+     * Pushes the items that have just changed at the sender. With `span`, they include every write in that range, so
+     * the receiver can advance its node clock. With `receipt`, the sender asks for a `gossip.stored`.
+     */
     | {
         readonly type: 'gossip.push';
         readonly items: readonly PackedItem[];
         readonly span?: EventRange;
         readonly receipt?: number;
       }
-    /** The sender has the items of the push with this `receipt` on its disk. */
+    /** Acknowledges the push that had this `receipt`: its items are now on the disk of the acknowledging node. */
     | { readonly type: 'gossip.stored'; readonly receipt: number }
-    /** A request of the node that has started the round. The first one has step 0. */
+    /** An anti-entropy request from the node that has started the round. The first request has step 0. */
     | ({ readonly type: 'gossip.compare'; readonly round: number; readonly step: number } & Findings)
-    /** The response to the step before. `view` has the incarnations of all nodes that the sender knows, by name. */
+    /**
+     * The response to a `gossip.compare`. `view` has the epoch of each member of the cluster, as the sender knows it.
+     */
     | ({
         readonly type: 'gossip.differ';
         readonly round: number;
@@ -121,16 +145,20 @@ export type GossipMessage = LinkFields &
         readonly view: readonly number[];
         readonly summary: Summary;
       } & Findings)
-    /** The sender has compared all items, so the receiver has merged all events of this clock. */
+    /**
+     * Tells the receiver that a full anti-entropy comparison is complete, so it has every write that `clock` covers.
+     */
     | ({ readonly type: 'gossip.synced' } & Pick<Summary, 'clock' | 'removedTs'>)
-    /** Statements that are valid for these incarnations of all nodes. */
+    /** A batch of statements about tombstones. They are valid only while every node has the epoch that `view` lists. */
     | {
         readonly type: 'gossip.tell';
         readonly number: number;
         readonly view: readonly number[];
         readonly statements: readonly Statement[];
       }
-    /** The receiver has recorded these statements, except for the refused ids. */
+    /**
+     * Acknowledges the `gossip.tell` with this `number`. All its statements were recorded, except those in `refused`.
+     */
     | { readonly type: 'gossip.told'; readonly number: number; readonly refused: readonly string[] }
   );
 

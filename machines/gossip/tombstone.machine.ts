@@ -3,16 +3,16 @@ import { chartActions } from '../chart.ts';
 import type { Stage } from './messages.ts';
 
 /**
- * One tombstone at one node, until it can be removed. A tombstone rejects the writes that it has deleted. Without it,
- * a node would accept such a write as a new one. So it must stay until no node has such a write, and none can still
- * arrive.
+ * The tombstone chart decides when a node may remove one tombstone. A tombstone rejects the writes that it has deleted.
+ * Without it, a node would accept such a write as a new one. So it must stay until no node has such a write, and none
+ * can still arrive.
  *
  * This takes two rounds of statements between all nodes. The links accept no message that was sent before a statement
  * that they have already accepted (src/replica/gossip/link.ts).
  *
  * 1. `expired`: "I have this tombstone, it is old enough, and my clock is past it." A node that has this statement from
- *    all others knows that the tombstone is stable. It keeps the tombstone, but no longer
- *    compares or sends it. Otherwise nodes that have removed it would get it back.
+ *    all others knows that the tombstone is stable. It keeps the tombstone, but no longer compares or sends it.
+ *    Otherwise nodes that have removed it would get it back.
  *
  * 2. `stable`: "All nodes have this tombstone." A node that has this statement from all others removes it.
  *
@@ -22,9 +22,11 @@ import type { Stage } from './messages.ts';
 export type TombstoneContext = {
   /** The other nodes of the cluster. */
   readonly peers: readonly string[];
-  /** The nodes that have stated `expired`. */
+  /** The peers that have stated `expired`: they have the tombstone, and agree to its removal. */
   readonly expired: readonly string[];
-  /** The nodes that have stated `stable`. All of them are also in `expired`. */
+  /**
+   * The peers that have stated `stable`: they know that every node agrees to the removal. All are also in `expired`.
+   */
   readonly stable: readonly string[];
 };
 
@@ -33,7 +35,7 @@ export type TombstoneInput = { readonly peers: readonly string[] };
 export type TombstoneEvent =
   /** The tombstone's grace period has expired, and new writes of this node have later timestamps. */
   | { readonly type: 'grace.ended' }
-  /** A statement of another node. */
+  /** The peer `from` has stated that its copy of the tombstone has reached this stage. */
   | { readonly type: 'stated'; readonly from: string; readonly stage: Stage }
   /**
    * A deleted write has arrived, or a node has restarted. The statements no longer prove that the removal is safe, so
@@ -42,11 +44,11 @@ export type TombstoneEvent =
   | { readonly type: 'reset' };
 
 export type TombstoneEffect =
-  /** Send a statement to every other node, until it has acknowledged it. */
+  /** Tell every peer that the tombstone has reached this stage here. Repeat that until the peer acknowledges it. */
   | { readonly type: 'state'; readonly stage: Stage }
-  /** Neither compare nor send the tombstone any more. */
+  /** Leave the tombstone out of anti-entropy from now on, so that peers that have removed it do not get it back. */
   | { readonly type: 'sync.stopped' }
-  /** Compare and send it again, and withdraw the statements. */
+  /** Include the tombstone in anti-entropy again, and withdraw this node's statements about it. */
   | { readonly type: 'sync.resumed' }
   | { readonly type: 'drop' };
 
