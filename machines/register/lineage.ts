@@ -1,15 +1,15 @@
 import { join, type VectorEntry, type VersionVector, vectorOf } from '../clocks/version-vector.ts';
 
 /**
- * For each incarnation of a node that started with data, the position from which it continues: the previous incarnation
- * of its directory, and that incarnation's highest event number on the disk. This is comparable to the timeline history
- * of PostgreSQL.
+ * The lineage records which earlier run of a node each later run continues, much like PostgreSQL's timeline history. A
+ * run is called an incarnation, and has a name such as `n1@b`. The lineage maps each incarnation that started with data
+ * to its parent: the incarnation that last used the data directory, and its highest event number on that disk.
  *
  *     n1@a  1 ── 2 ── 3 ── 4        the directory is copied after event 2
  *                └─ n1@b  3 ── 4    a start from the copy: { 'n1@b': ['n1@a', 2] }
  *
- * The events of `n1@b` include 1 and 2 of `n1@a`, and are concurrent with 3 and 4. After an ordinary restart they
- * include all earlier events, so a vector needs no entries for earlier incarnations.
+ * The events of `n1@b` follow events 1 and 2 of `n1@a`, and are concurrent with 3 and 4. After an ordinary restart they
+ * follow all earlier events, so a version vector needs no entries for earlier incarnations, and stays short.
  */
 export type Lineage = { readonly [incarnation: string]: VectorEntry };
 
@@ -17,7 +17,10 @@ export const NO_LINEAGE: Lineage = {};
 
 const ACTOR_NAME_PATTERN = /^((.+)@[0-9A-Za-z]+)(\/(?:\*|[2-9]|[1-9][0-9]{1,8}))?$/s;
 
-/** The suffix of a wildcard, an entry that stands for all actors of an incarnation, each with its count. */
+/**
+ * This suffix marks a wildcard in a version vector. One incarnation of a node can write under several actor names, such
+ * as `n1@a` and `n1@a/2`. A wildcard entry stands for all of them, up to its count, which keeps the vector short.
+ */
 export const WILDCARD = '/*';
 
 export function isWildcard(actor: string): boolean {
@@ -28,18 +31,19 @@ function includesSuffix(later: string, earlier: string): boolean {
   return later === earlier || later === WILDCARD;
 }
 
-/** The parts of an actor's name. For `n1@a/2` they are `n1`, `n1@a` and `/2`. */
+/** The parts of the name of a version vector's actor. For `n1@a/2` they are `n1`, `n1@a` and `/2`. */
 type ActorName = { readonly node: string; readonly incarnation: string; readonly suffix: string };
 
-/** Splits the name of an actor. Returns null if no node of a cluster can have this actor. */
+/** Splits an actor's name such as `n1@a/2` into its parts. Returns null for any other form, such as a client's name. */
 export function parseActor(actor: string): ActorName | null {
   const [, incarnation, node, suffix = ''] = ACTOR_NAME_PATTERN.exec(actor) ?? [];
   return incarnation === undefined || node === undefined ? null : { node, incarnation, suffix };
 }
 
 /**
- * Whether the first event is the second one or follows it. An actor continues the actors of earlier incarnations that
- * have its suffix.
+ * Whether the version vector entry `later` covers the given event: it is that event, or follows it causally. It can do
+ * so across restarts, because an actor such as `n1@b/2` continues the actor with the same suffix in its parent
+ * incarnation, `n1@a/2`, up to the event that the lineage records.
  */
 export function includes(later: VectorEntry, [actor, count]: VectorEntry, lineage: Lineage): boolean {
   if (later[1] < count) return false;
@@ -65,7 +69,10 @@ export function includes(later: VectorEntry, [actor, count]: VectorEntry, lineag
   return true;
 }
 
-/** Adds the position from which each actor continues. The result includes the same events as `vector`. */
+/**
+ * Adds to a version vector, for each of its actors, the event of the parent incarnation from which that actor
+ * continues. The result covers the same events as `vector`, but names the parents explicitly.
+ */
 export function addParents(vector: VersionVector, lineage: Lineage): VersionVector {
   return vector.reduce((result, [actor, count]) => {
     const name = parseActor(actor);
@@ -76,7 +83,9 @@ export function addParents(vector: VersionVector, lineage: Lineage): VersionVect
   }, vector);
 }
 
-/** Removes the entries of a vector that a wildcard or an entry of a later incarnation includes. */
+/**
+ * Shortens a version vector by removing the entries that a wildcard or an entry of a later incarnation already covers.
+ */
 export function prune(vector: VersionVector, lineage: Lineage): VersionVector {
   const wildcards = vector.filter(([actor]) => isWildcard(actor));
   const isNeeded = (entry: VectorEntry) =>

@@ -6,8 +6,8 @@ import type { ErrorOutcome, RegisterOperation, RegisterOutcome } from '../operat
 import { ABSENT, type Encoding, overwrite, viewOf } from './values.ts';
 
 /**
- * One key of the linearizable store. The log decides the order of the operations. The register decides what each of
- * them returns and changes. Between operations, a register is only its stored data.
+ * A register is one key of the linearizable store. The Raft log decides the order of the operations, and the register
+ * decides what each of them returns and changes. Between operations it exists only as stored data.
  */
 export type RegisterContext = {
   /** The value in state `present`; null in state `absent`. */
@@ -22,13 +22,13 @@ export type RegisterContext = {
   readonly version: number;
   /** The id of the lease that the key is attached to. */
   readonly lease: string | null;
-  /** The index of the operation that is applied now. */
+  /** The log index of the operation that is being applied. */
   readonly index: number;
 };
 
 export type RegisterEvent = RegisterOperation;
 
-/** The outcome of the operation. There is exactly one for each event. */
+/** The register's only effect reports the outcome of an operation. It emits exactly one for each event. */
 export type RegisterEffect = { readonly type: 'respond'; readonly outcome: RegisterOutcome | ErrorOutcome };
 
 const { update, effects, guard } = chartActions<RegisterContext, RegisterEvent, RegisterEffect>();

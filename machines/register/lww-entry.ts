@@ -1,21 +1,24 @@
 import type { VectorEntry } from '../clocks/version-vector.ts';
 import { canonical, type Json } from '../json.ts';
 
-/** The latest write or deletion of a key, where the last writer wins. */
+/** The entry of a key under last-writer-wins: its latest write or deletion. */
 export type LwwEntry = {
-  /** Seconds since 1970, in [0, 8.64e12]. */
+  /** The timestamp of the write or deletion, in seconds since 1970, from 0 to 8.64e12. */
   readonly ts: number;
   readonly deleted: boolean;
   /** Null if `deleted`. */
   readonly value: Json;
-  /** Identifies a write of a node with a disk, so that nodes recognize it after its deletion. Clients never see it. */
+  /**
+   * The unique id of the write: its node's incarnation and event number. It lets nodes recognize a write that was
+   * deleted, even after its tombstone is gone. Only nodes with a disk and peers set it, and clients never see it.
+   */
   readonly event?: VectorEntry;
 };
 
 /**
- * Orders entries: positive if `a` wins. The later one wins. At the same timestamp, a deletion wins over a write, and
- * of two writes the one whose value has the later text (in code units). Only equal entries compare as 0. So all
- * replicas end with the same entry, in whatever order they get them.
+ * Compares two entries, and returns a positive number if `a` wins. The higher timestamp wins. At the same timestamp, a
+ * deletion wins over a write, and of two writes the one whose canonical JSON sorts later (in code units). Only equal
+ * entries compare as 0. So all replicas end with the same entry, in whatever order they get them.
  *
  * The order does not use the names of nodes, although textbooks suggest them as the tie-break: an entry may arrive
  * without its origin. Let "a" from n3, "c" from n1 and "b" without an origin have one timestamp. If names decide

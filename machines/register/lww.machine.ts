@@ -4,8 +4,8 @@ import type { Json } from '../json.ts';
 import { compareEntries, type LwwEntry } from './lww-entry.ts';
 
 /**
- * One key of the conflict store in mode lww: it keeps the entry that wins over all others (`compareEntries`). It is a
- * virtual actor: between events it is only this entry.
+ * This register is one key of the conflict store under last-writer-wins. It keeps only the entry that wins over all
+ * others (`compareEntries`). Between events it exists only as that stored entry.
  */
 export type LwwContext = {
   /** The winning entry; null in state `absent`. */
@@ -14,11 +14,11 @@ export type LwwContext = {
 
 export type LwwEvent =
   /**
-   * A write or deletion of this node. If the key has a winning entry already, it has no effect, but the client still
-   * gets its timestamp. Last-writer-wins can lose writes without an error.
+   * A client has written or deleted the key at this node. If the stored entry wins over the new one, nothing changes,
+   * but the client still gets a success with its timestamp. So last-writer-wins can lose writes without an error.
    */
   | { readonly type: 'entry.put'; readonly entry: LwwEntry }
-  /** An entry of another node. */
+  /** Another node has sent its entry for the key. It replaces the stored one only if it wins. */
   | { readonly type: 'entry.merged'; readonly entry: LwwEntry }
   | { readonly type: 'entry.read' };
 
@@ -29,7 +29,7 @@ export type LwwOutcome =
   | { readonly type: 'missing' };
 
 export type LwwEffect =
-  /** Exactly one for `entry.put` and `entry.read`, none for `entry.merged`. */
+  /** Respond to the client. Each `entry.put` and `entry.read` causes exactly one response, and `entry.merged` none. */
   | { readonly type: 'respond'; readonly outcome: LwwOutcome }
   /** The key's entry has changed, and must be replicated to the other nodes. */
   | { readonly type: 'entry.changed'; readonly entry: LwwEntry };

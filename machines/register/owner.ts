@@ -3,8 +3,9 @@ import { fraction, nextRandom, type RandomState } from '../random.ts';
 import { isWildcard, type Lineage, parseActor } from './lineage.ts';
 
 /**
- * The actors of version vectors. Two writes must never have the same event, so each actor has one owner, which never
- * uses a number twice:
+ * An owner is a node in its role as the issuer of version vector events. An event is an actor's name with a number, and
+ * identifies one write. (These actors are the writers that a vector counts, and have nothing to do with XState.) Two
+ * writes must never have the same event, so each actor has one owner, which never uses a number twice:
  *
  * - In a cluster, the actors of node n1 are `n1@L`, `n1@L/2`, `n1@L/3` and so on. L is a random name, which the node
  *   draws at every start, because its directory may be an old copy. All events of L are numbered in ascending order,
@@ -19,22 +20,26 @@ export type Owner = {
   /** All nodes of the cluster, including this one; null for `actorum serve`, whose members can change. */
   readonly cluster: readonly string[] | null;
   readonly lineage: Lineage;
-  /** L, as above: letters and digits. */
+  /** The random id of this run of the node: the `L` in the actor name `n1@L`. It consists of letters and digits. */
   readonly incarnationId: string;
   /**
-   * New events have higher numbers than this. In a cluster, it is not lower than any number used in L
-   * (`raisedFloor`). On a single node, it is the highest number in removed versions; 0 if there are none.
+   * The node's next event gets a number above this floor. In a cluster, the floor is at least every number that this
+   * incarnation has used (`raisedFloor`). On a single node, it is the highest number among the versions that have been
+   * removed, or 0.
    */
   readonly floor: number;
 };
 
-/** The highest number of an event, which is also the highest in a context (docs/protocol.md). */
+/** The highest number that an event may have. It also limits the counts in a client's context (docs/protocol.md). */
 export const MAX_COUNT = Number.MAX_SAFE_INTEGER - 1;
 
-/** How many actors of a key a single node names after clients. */
+/**
+ * On a single node, a key's version vector has an entry for each client, up to this many. Further clients write under
+ * the node's own name, so that clients cannot make the vector grow without bound.
+ */
 export const MAX_NAMES = 16;
 
-/** The smallest gap between two event numbers. */
+/** The minimum distance between two event numbers of a node in a cluster. `raisedFloor` explains why they have gaps. */
 const MIN_EVENT_GAP = 4096;
 
 /** Whether this is the only node, and will remain so. */
@@ -42,7 +47,10 @@ export function isAlone({ cluster }: Owner): boolean {
   return cluster?.length === 1;
 }
 
-/** The owner's nth actor, from 1. On a single node, clients come before these. */
+/**
+ * Returns the name of this node's nth actor, counted from 1: `n1@L`, `n1@L/2` and so on, or `n1`, `n1/2` on a single
+ * node. A node needs several actors for a key, because each can have only one current sibling.
+ */
 export function ownActor(owner: Owner, n: number): string {
   const name = isAlone(owner) ? owner.node : `${owner.node}@${owner.incarnationId}`;
   return n === 1 ? name : `${name}/${n}`;
@@ -56,11 +64,12 @@ export function isOwn(owner: Owner, actor: string): boolean {
 }
 
 /**
- * Returns the part of a client's context that can be true. `actorum serve` signs its contexts, so they are true. The
- * plain vectors of `actorum node` may be edited, or belong to another key, and never have wildcards.
+ * Filters the causal context that a client has sent with a write, and keeps only the entries that can be genuine.
+ * `actorum serve` signs its contexts, so it keeps them whole. `actorum node` takes plain vectors, which a client may
+ * have edited or taken from another key. It drops their wildcards, and applies these rules:
  *
- * - In a cluster, an actor belongs to one of its nodes. The owner knows all events of its own actors, so a context
- *   with a later one is wrong, and says nothing about what the client has seen.
+ * - In a cluster, each actor must belong to one of its nodes. A node knows all events of its own actors, so it drops an
+ *   entry that names a later one.
  * - On a single node, any name may be a client's. New names are accepted only while the key has fewer than MAX_NAMES,
  *   so that no context can fill the store.
  *
@@ -90,9 +99,10 @@ export function plausible(
 }
 
 /**
- * The floor after a new event in a cluster. It rises by a random number between `MIN_EVENT_GAP` and twice that. So a
- * wrong context, such as one of another key, almost never names a future event exactly, and never if it is off by less
- * than `MIN_EVENT_GAP`. The owner detects all other wrong numbers (`mergeAtOwner` in versions.ts).
+ * Returns a node's new floor for event numbers, after it has used one in a cluster. The floor rises by a random amount
+ * between `MIN_EVENT_GAP` and twice that. The gaps protect against a client that sends a wrong context, such as one of
+ * another key. That context almost never names a future event exactly, and never if it is off by less than
+ * `MIN_EVENT_GAP`. The node detects all other wrong numbers (`mergeAtOwner` in versions.ts).
  *
  * @param random the state of a random generator; the next state is returned
  */

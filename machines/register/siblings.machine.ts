@@ -16,16 +16,19 @@ import {
 } from './versions.ts';
 
 /**
- * One key of the conflict store in mode vv. Concurrent writes are kept as siblings, until a client that has seen them
- * writes. It is a virtual actor: between events it is only its versions.
+ * This register is one key of the conflict store with version vectors. It keeps concurrent writes as siblings, until a
+ * client that has seen them overwrites them. Between events it exists only as its stored versions.
  */
 export type SiblingsContext = {
   readonly versions: Versions;
-  /** The version vector of the latest write, if this event has made one; null otherwise. */
+  /** The version vector of the write or deletion that the current event has made; null if it has made none. */
   readonly vc: VersionVector | null;
 };
 
-/** `context` is what the client has seen of the key. `owner` has the actors of this node. */
+/**
+ * The events of the register. `context` is the version vector of what the client has seen of the key. `owner` describes
+ * this node, which issues the version of a new write (owner.ts).
+ */
 export type SiblingsEvent =
   | {
       readonly type: 'version.write';
@@ -40,7 +43,7 @@ export type SiblingsEvent =
       readonly client: string;
       readonly owner: Owner;
     }
-  /** The versions of another node. */
+  /** Another node has sent its versions of the key, to be merged with the stored ones. */
   | { readonly type: 'versions.merged'; readonly versions: Versions; readonly owner: Owner }
   | { readonly type: 'versions.read' };
 
@@ -50,11 +53,13 @@ export type SiblingsOutcome =
   | { readonly type: 'siblings'; readonly values: readonly Version[] };
 
 export type SiblingsEffect =
-  /** Exactly one for a write, deletion or read, none for a merge. */
+  /** Respond to the client. Each write, deletion and read causes exactly one response, and a merge none. */
   | { readonly type: 'respond'; readonly outcome: SiblingsOutcome }
   /** The key's versions have changed, and must be replicated to the other nodes. */
   | { readonly type: 'versions.changed'; readonly versions: Versions }
-  /** This node has used the event number above its floor, so the floor must rise (owner.ts). */
+  /**
+   * This node has used up an event number for a write, and must raise its floor so that it never reuses it (owner.ts).
+   */
   | { readonly type: 'number.spent' };
 
 const { update, effects, guard } = chartActions<SiblingsContext, SiblingsEvent, SiblingsEffect>();

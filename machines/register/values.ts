@@ -1,14 +1,14 @@
 import { fromJson, type Json } from '../json.ts';
 
-/** Bytes as a string with one code unit for each. Such strings compare as their bytes do. */
+/** A byte string, held in a JavaScript string with one code unit per byte. Such strings compare as their bytes do. */
 export type Bytes = string;
 
 /** The keys from `from` (inclusive) to `to` (exclusive). If `to` is null, the range has no upper bound. */
 export type KeyRange = { readonly from: Bytes; readonly to: Bytes | null };
 
 /**
- * How a string holds a value that was written as bytes: as JSON text, as other text, or as `Bytes`. Documents in JSON,
- * such as backups, have Base64 in place of `binary`.
+ * The ways in which a stored string can represent a value that a client wrote as bytes: as JSON text, as other text, or
+ * as raw `Bytes` (`binary`). JSON documents, such as backups, use `base64` in place of `binary`.
  */
 export const ENCODINGS = ['json', 'text', 'binary', 'base64'] as const;
 /** @useDeclaredType */
@@ -17,7 +17,7 @@ export type Encoding = (typeof ENCODINGS)[number];
 /** A stored value. Without an encoding it was written as JSON, and may be any JSON value. */
 export type KeyContent = { readonly value: Json; readonly encoding: Encoding | null };
 
-/** All that is stored for a key. */
+/** The stored state of a key: its value, and the metadata of its writes. */
 export type KeyState = KeyContent & {
   /** The revision of its latest write. */
   readonly written: number;
@@ -31,7 +31,9 @@ export type KeyState = KeyContent & {
 
 export type KeyValue = KeyState & { readonly key: Bytes };
 
-/** What conditions see of a key that does not exist. */
+/**
+ * The state of a key that does not exist. Conditional writes and transactions compare against these zeros, as in etcd.
+ */
 export const ABSENT: KeyState = {
   value: null,
   encoding: null,

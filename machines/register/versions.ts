@@ -5,11 +5,12 @@ import { includes, isWildcard, type Lineage, NO_LINEAGE, parseActor, prune, WILD
 import { isAlone, isOwn, MAX_COUNT, MAX_NAMES, type Owner, ownActor, plausible } from './owner.ts';
 
 /**
- * The versions of one key in mode vv: each write that no other write has replaced.
+ * The versions of a key in mode vv are its siblings: all writes that no other write has replaced.
  *
- * For each actor that has written the key, there is the number of its latest event, and its version. The version is
- * null if it was replaced, or if the event was a deletion. An actor writes again only after its version was replaced
- * (owner.ts), so it never has two. Therefore a plain version vector says exactly which versions a client has seen.
+ * The list has one slot for each actor, that is, each writer's name in the key's version vectors (owner.ts). A slot has
+ * the number of the actor's latest event, and the version that this event wrote. The version is null if it was
+ * replaced, or if the event was a deletion. An actor writes again only after its version was replaced, so it never has
+ * two. Therefore a plain version vector says exactly which versions a client has seen.
  *
  *     n1@a  3  "x"     the value "x"
  *     n2@b  5  null    replaced by a later write
@@ -19,10 +20,10 @@ import { isAlone, isOwn, MAX_COUNT, MAX_NAMES, type Owner, ownActor, plausible }
  */
 export type Versions = readonly Slot[];
 
-/** What a node knows of one actor. */
+/** A slot records the latest write to a key by one actor of its version vector. */
 export type Slot = {
   readonly actor: string;
-  /** The number of its latest event, at least 1. */
+  /** The number of the actor's latest event, at least 1. */
   readonly count: number;
   /** The version that this event wrote; null if it was replaced or is a deletion. */
   readonly version: Version | null;
@@ -31,12 +32,12 @@ export type Slot = {
 /** A value, and the version vector of its write: what the writer had seen, and the event of the write. */
 export type Version = { readonly value: Json; readonly vc: VersionVector };
 
-/** The versions after a write or deletion, and its version vector. */
+/** The result of a write or deletion: the key's new versions, and the version vector of that write. */
 export type Minted = { readonly versions: Versions; readonly vc: VersionVector };
 
 /**
- * The versions after a merge. `vc` is the version vector of the write that the owner had to repeat; null for none
- * (`mergeAtOwner`).
+ * The result of `mergeAtOwner`. `versions` are the key's merged versions. `vc` is normally null. If this node had to
+ * write one of its versions again, to save it from a wrong context, `vc` is the version vector of that write.
  */
 export type Merged = { readonly versions: Versions; readonly vc: VersionVector | null };
 
@@ -49,11 +50,14 @@ export function read(versions: Versions): readonly Version[] {
 }
 
 /**
- * The context of a client that has read all versions. It also covers the replaced ones, which other nodes may still hold.
+ * Returns the causal context for a client that has read all versions of the key. It also covers the replaced versions,
+ * which other nodes may still hold.
  *
- * One wildcard takes the place of an incarnation's actors, up to the number below which this node lacks no event of the
- * key. A write with this context then drops their slots. This is the vector of a dotted version vector set (Almeida,
- * Baquero, Gonçalves, Preguiça, Fonte, "Scalable and Accurate Causality Tracking for Eventually Consistent Stores", 2014).
+ * To keep the context short, one wildcard entry replaces the entries of all actors of a node's incarnation. Its count
+ * is the highest number up to which this node has all of that incarnation's writes to the key. A write with this
+ * context then drops the slots of those actors. The result is the vector of a dotted version vector set (Almeida,
+ * Baquero, Gonçalves, Preguiça, Fonte, "Scalable and Accurate Causality Tracking for Eventually Consistent Stores",
+ * 2014).
  *
  * @param hasMerged whether this node is known to have merged all events of an incarnation up to this one
  */
@@ -64,7 +68,9 @@ export function contextOf(
 ): VersionVector {
   const events = versions.map(eventOf);
   if (events.length < 2) return events;
-  // A value arrives with all earlier events of its owner. A slot without one may come from a context, which has gaps.
+  // A wildcard may rest only on a slot for which this node has all earlier writes of the same incarnation. A slot with
+  // a value qualifies, because it was replicated together with them. A slot without one may come from a client's
+  // context, which can have gaps.
   const complete = versions.filter((slot) => slot.version !== null || hasMerged(eventOf(slot)));
   const wildcards = vectorOf(
     complete.flatMap(({ actor, count }) => {
@@ -101,8 +107,8 @@ export function remove(versions: Versions, context: VersionVector, client: strin
 }
 
 /**
- * For each actor, keeps the later event. For equal events, a replaced version wins over a live one. Commutative,
- * associative and idempotent.
+ * Merges the versions that two nodes have of one key. For each actor it keeps the later event. For equal events, the
+ * knowledge that a version was replaced wins. The merge is commutative, associative and idempotent.
  *
  * @param lineage tells which actors continue those of earlier incarnations, and so take their place
  * @returns `a` itself if `b` adds nothing
@@ -118,11 +124,12 @@ export function merge(a: Versions, b: Versions, lineage: Lineage = NO_LINEAGE): 
 }
 
 /**
- * Merges versions of another node into those of a node that owns some of the actors.
+ * Merges another node's versions of a key into this node's, and repairs the damage of a client's wrong context.
  *
- * Only the owner creates events of its actors. If another node knows a later event than the owner, a client has sent
- * a wrong context. That event would replace a version of the owner without a write. So the owner writes this version
- * again, with another of its actors. The signed contexts of `actorum serve` are never wrong.
+ * Only this node, the owner, creates the events of its own actors. If another node knows a later one, a client must
+ * have sent a context with an event that never happened. That false event would replace a version that the client has
+ * not seen. So the owner writes that version again, under another of its actors. The signed contexts of `actorum serve`
+ * are never wrong.
  */
 export function mergeAtOwner(versions: Versions, other: Versions, owner: Owner): Merged {
   const merged = merge(versions, other, owner.lineage);
@@ -149,7 +156,10 @@ function isLater(a: Slot, b: Slot): boolean {
   return a.version === null && b.version !== null;
 }
 
-/** Removes the versions that the context covers. If one of them arrives later, it is removed then. */
+/**
+ * Marks the versions that the context covers as replaced. The marks stay, so they also remove such a version if it
+ * reaches this node later.
+ */
 function replaceCovered(versions: Versions, context: VersionVector, { lineage }: Owner): Versions {
   return merge(
     versions,
@@ -173,8 +183,9 @@ function addEvent(
 }
 
 /**
- * The event of a new write: of an actor without a current version. On a single node, that is the client if possible.
- * Otherwise an actor that the writer has seen is preferred, because this keeps the vector short.
+ * Chooses the actor and the event number for a new write. The actor must have no current version of the key, because
+ * the write would replace it. A single node uses the client's name if it can. Otherwise it prefers one of its own
+ * actors that is already in the client's context, which keeps the vector short.
  */
 function nextEvent(
   slots: ReadonlyMap<string, Slot>,
@@ -187,7 +198,7 @@ function nextEvent(
   const ownActors = Array.from({ length: slots.size + 1 }, (_, i) => ownActor(owner, 1 + i));
   const mayUseClientName =
     isAlone(owner) && !isWildcard(client) && (slots.has(client) || slots.size < MAX_NAMES);
-  // An actor also continues those of earlier incarnations, which may still have their versions.
+  // An actor is also taken if the actor that it continues, from before a restart, still has a current version.
   const occupied = new Set([...slots.values()].map((slot) => findSuccessorActor(slot, owner)));
   for (const actor of [
     ...(mayUseClientName ? [client] : []),
@@ -201,14 +212,17 @@ function nextEvent(
   throw new InvariantViolation(`${owner.node} has no actor left for an event above ${owner.floor}`);
 }
 
-/** The owner's actor whose next event would include the version of this slot; null if there is none. */
+/**
+ * Returns the actor of this node that continues the slot's actor, so that its next write would replace the slot's
+ * version. Returns null if there is none.
+ */
 function findSuccessorActor(slot: Slot, owner: Owner): string | null {
   if (slot.version === null || !slot.actor.startsWith(`${owner.node}@`)) return null;
   const successor = ownActor(owner, 1) + (parseActor(slot.actor)?.suffix ?? '');
   return includes([successor, owner.floor + 1], eventOf(slot), owner.lineage) ? successor : null;
 }
 
-/** The number of an actor's next event, after the event `last`; null if there is none. */
+/** Returns the number of an actor's next event, given its latest one, `last`. Returns null if the actor is unusable. */
 function nextEventNumber(last: number, owner: Owner): number | null {
   if (isAlone(owner)) return Math.max(last, owner.floor) < MAX_COUNT ? Math.max(last, owner.floor) + 1 : null;
   // If `last` is above the floor, a wrong context has moved this actor ahead of its owner. The owner then stops using
@@ -225,7 +239,7 @@ export function eventOf({ actor, count }: Slot): VectorEntry {
   return [actor, count];
 }
 
-/** Orders slots by their actors, and drops those whose place a wildcard or a later incarnation has taken. */
+/** Sorts slots by actor, and drops those that a wildcard or a slot of a later incarnation covers. */
 function keepLatest(slots: ReadonlyMap<string, Slot>, lineage: Lineage): Versions {
   const ordered = [...slots.values()].sort((a, b) => (a.actor < b.actor ? -1 : 1));
   return prune(ordered.map(eventOf), lineage).map(([actor]) => slots.get(actor)!);
