@@ -6,18 +6,24 @@ import type { PeerMessage } from '../raft/events.ts';
 /** The messages between nodes. The workload decides which of them a cluster uses. */
 export type NodeMessage = PeerMessage | GossipMessage;
 
-/** A message for a user's protocol, from a node, a client or a service. Only the user's chart interprets its body. */
+/**
+ * A message for a protocol that a user has written. It comes from a node, a client or a Maelstrom service, and only the
+ * user's chart interprets its body.
+ */
 export type RawMessage = { readonly type: 'raw'; readonly from: string; readonly body: JsonEvent };
 
 /** A valid request of a client. */
 export type ClientRequest = {
   readonly client: string;
-  /** Null if the request has no `msg_id`. It is carried out, but gets no reply. */
+  /** The request's `msg_id`. If it is null, the request is carried out, but gets no reply. */
   readonly msgId: number | null;
   readonly op: Opaque;
   /** The length of the request in bytes. */
   readonly bytes: number;
-  /** By how much the client's deadline precedes the node's. A call starts only if the client still waits. */
+  /**
+   * How many milliseconds earlier than the node's own timeout the client stops waiting. The leader does not start a
+   * call to its application after the client's deadline.
+   */
   readonly earlierMs?: number | undefined;
 };
 
@@ -31,24 +37,24 @@ export type ClientResponse = {
 };
 
 /**
- * The `msg_id` of a message, which its reply repeats as `in_reply_to`; null without one, and then there is no reply.
- * Only a malformed message has a text, a fraction or a negative number here.
+ * The `msg_id` of a received message, which the reply repeats as `in_reply_to`. It is null if the message has none, and
+ * then there is no reply. Only a malformed message has a string, a fraction or a negative number here.
  */
 export type ReplyTo = number | string | null;
 
 /** The events of the I/O chart. */
 export type MaelstromEvent =
-  /** `init`: the name of this node, and the names of all nodes including this one. */
+  /** Maelstrom's `init` has arrived, with the name of this node, and the names of all nodes including this one. */
   | {
       readonly type: 'init.received';
       readonly client: string;
       readonly msgId: number | null;
       readonly nodeId: string;
       readonly nodeIds: readonly string[];
-      /** The `id` beside the body, with which Maelstrom numbers all messages of a test from 0. */
+      /** The `id` in the message's envelope. Maelstrom numbers all messages of a test with it, from 0. */
       readonly envelopeId?: number;
     }
-  /** An `init` with wrong names. `text` has the field, its value and what is allowed. */
+  /** An `init` with invalid node names has arrived. `text` names the field, its value and what is allowed. */
   | {
       readonly type: 'init.malformed';
       readonly dest: string;
@@ -79,19 +85,19 @@ export type MaelstromEvent =
   | { readonly type: 'peers.received'; readonly messages: readonly (NodeMessage | RawMessage)[] }
   /** The outcomes of submitted requests. */
   | { readonly type: 'responses.ready'; readonly responses: readonly ClientResponse[] }
-  /** The chart of a protocol has replied to a client. The reply still needs its `msg_id`. */
+  /** A user's protocol has produced a reply to a client. The I/O chart adds the `msg_id`, and sends it. */
   | ({ readonly type: 'reply.ready' } & RawReply)
-  /** End of input, SIGTERM or SIGINT. */
+  /** The node must shut down, because standard input has ended, or it has received SIGTERM or SIGINT. */
   | { readonly type: 'input.ended' }
-  /** Responses have been sent to all requests that need no further input. */
+  /** The node has responded to every open request that it could finish without further input, so it can exit. */
   | { readonly type: 'drain.completed' }
   /**
-   * The disk has failed. This event comes once, after the responses to all open requests. `text` says what failed and what to
-   * do.
+   * The disk has failed. This event comes once, after the responses to all open requests. `text` says what failed and
+   * what to do.
    */
   | { readonly type: 'node.failed'; readonly text: string };
 
-/** A reply of a protocol's chart, with `in_reply_to`. */
+/** A reply from a user's protocol to a client. Its body already has `in_reply_to`, but no `msg_id` yet. */
 export type RawReply = { readonly client: string; readonly body: { readonly [name: string]: Json } };
 
 /** The effects of the I/O chart. */
@@ -106,7 +112,7 @@ export type MaelstromEffect =
       readonly dest: string;
       readonly body: { readonly [name: string]: Json };
     }
-  /** The node has its name: start its protocols. Comes after the reply to `init`. */
+  /** Start the node's protocols, now that `init` has named it. This effect comes after the reply to `init`. */
   | { readonly type: 'start'; readonly nodeId: string; readonly nodeIds: readonly string[] }
   /** Pass these client requests to the protocol. */
   | { readonly type: 'submit'; readonly requests: readonly ClientRequest[] }

@@ -23,7 +23,7 @@ export type MaelstromIoContext = {
 
 const { update, effects, guard } = chartActions<MaelstromIoContext, MaelstromEvent, MaelstromEffect>();
 
-/** The workload, which decides the fields of replies; lin-kv if left out. */
+/** The input of the chart is the workload, which decides the fields of replies. The default is `lin-kv`. */
 export type MaelstromIoInput = { readonly workload: Workload } | undefined;
 
 function createContext({ input }: { input: MaelstromIoInput }): MaelstromIoContext {
@@ -46,8 +46,8 @@ function describeRefusal({ failure }: MaelstromIoContext): string {
 }
 
 /**
- * A node's side of Maelstrom's protocol: `init`, then requests, then the shutdown. It decides which messages get a
- * reply, and numbers the replies. Other charts execute the operations.
+ * This chart is a node's side of Maelstrom's protocol: `init`, then requests, then the shutdown. It decides which
+ * messages get a reply, and numbers the replies. Other charts execute the operations.
  */
 export const maelstromIoMachine = setup({
   types: {
@@ -266,7 +266,8 @@ export const maelstromIoMachine = setup({
       description:
         'The disk has failed, and all pending requests have their responses. New ones are refused with the reason (error 11); peer messages are ignored.',
       on: {
-        // A response that comes now may depend on a write that is not durable.
+        // The chart drops a response that arrives after the disk has failed, because it may depend on a write that is
+        // not durable.
         'responses.ready': { actions: 'passOver' },
         'input.ended': { target: 'closed', actions: 'exit' },
       },

@@ -5,7 +5,7 @@ import type { Membership } from '../raft/types.ts';
 import type { RywOutcome } from '../session/operations.ts';
 import type { ClientRequest, ClientResponse, MaelstromEffect, MaelstromEvent, ReplyTo } from './events.ts';
 
-/** The fields of replies, and how messages are counted. */
+/** This file builds the bodies of Maelstrom replies, and counts messages for the I/O chart. */
 
 /** The body of a reply. */
 type ReplyBody = { [name: string]: Json };
@@ -20,7 +20,7 @@ export function expectsReply<T extends { readonly msgId: ReplyTo }>(
   return message.msgId !== null;
 }
 
-/** How many requests get no reply. */
+/** Counts the requests that have no `msg_id`, and so get no reply. */
 export function countOneWay(requests: readonly ClientRequest[]): number {
   return requests.length - requests.filter(expectsReply).length;
 }
@@ -57,7 +57,8 @@ export function errorReply(
 }
 
 /**
- * The replies for these responses, in order. A request without `msg_id` gets no reply, and uses no number.
+ * Builds the replies for these responses, in order, with consecutive `msg_id`s. A request without a `msg_id` gets no
+ * reply, and uses up no number.
  *
  * @param firstMsgId the number of the first reply
  * @param showsIndex whether replies to `read`, `write` and `cas` contain the log index of the operation
@@ -77,7 +78,10 @@ export function repliesFor(
   });
 }
 
-/** The outcomes that are not a state machine's. Their replies have their own index or none. */
+/**
+ * The replies to these outcomes never get the log index as an extra `commit_index` field. They do not come from an
+ * operation on the state machine, and have an index field of their own or none.
+ */
 const WITHOUT_COMMIT_INDEX: ReadonlySet<string> = new Set<NodeOutcome['type']>([
   'error',
   'ryw_read_ok',
@@ -87,8 +91,8 @@ const WITHOUT_COMMIT_INDEX: ReadonlySet<string> = new Set<NodeOutcome['type']>([
 ]);
 
 /**
- * The fields that the protocol allows. Maelstrom rejects a reply with any other field. The outcome of another state
- * machine is its own reply.
+ * Converts an outcome to the body of its reply. It keeps only the fields that the workload allows, because Maelstrom
+ * rejects a reply with any other. An outcome of an unknown type, as from a custom state machine, is copied unchanged.
  */
 export function outcomeFields(opaque: Opaque): ReplyBody {
   const outcome = opaque as NodeOutcome;
