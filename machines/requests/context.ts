@@ -1,12 +1,18 @@
 import { isAtMostOnce } from '../raft/admin.ts';
 import type { Submission } from './events.ts';
 
-/** How a request is handled: a read is not logged, a write is, and an admin change is sent only once. */
+/**
+ * The kind of a request decides how it is retried. A `read` does not enter the log, so it is always safe to resend. A
+ * `write` is deduplicated, so it can be resent, too. An `admin` request is sent to the leader only once.
+ */
 export type RequestKind = 'read' | 'write' | 'admin';
 
-/** A request without a response. */
+/** A request that has not received its response yet. */
 export type OpenRequest = Submission & {
-  /** If the leader has served this read only from states older than `minIndex`: the highest index of those states. */
+  /**
+   * The highest index at which the leader has served this read, if that was still below `minIndex`. The node retries
+   * such a read, and uses this index in the error if the deadline passes.
+   */
   readonly reachedIndex?: number;
 };
 
@@ -20,22 +26,28 @@ export function isLarge({ bytes }: Submission): boolean {
   return bytes >= LARGE_BYTES;
 }
 
-/** Requests of one kind that arrived together, or one large request. */
+/**
+ * The context of one request chart. It holds a batch of small requests of one kind that arrived together, or one large
+ * request.
+ */
 export type RequestContext = {
   readonly kind: RequestKind;
   /** The number of the first request; the others follow. A node numbers its requests from 1 after each start. */
   readonly first: number;
-  /** In the order of their numbers; null for a request that has its response. */
+  /** The requests, in the order of their numbers. A request is replaced by null once it has its response. */
   readonly requests: readonly (OpenRequest | null)[];
   /** How many requests have no response yet. */
   readonly open: number;
   /** When the requests arrived. */
   readonly sinceMs: number;
-  /** When they were last forwarded; null before the first time. */
+  /** When the requests were last forwarded to a leader; null before the first time. */
   readonly forwardedMs: number | null;
 };
 
-/** At least one request. Several are small, of one kind, and arrived at the same time. */
+/**
+ * The input of the request chart: at least one request, and the number of the first. If there are several, all must be
+ * small, be of one kind, and have arrived at the same time.
+ */
 export type RequestInput = { readonly first: number; readonly requests: readonly Submission[] };
 
 export function createRequestContext({ input }: { input: RequestInput }): RequestContext {
@@ -51,8 +63,8 @@ function kindOf({ op, kind }: Submission): RequestKind {
 }
 
 /**
- * The requests, grouped by kind and time of arrival. Each large one is a group of its own. Usually there is only one
- * group.
+ * Groups requests into the batches that share a chart: by kind and time of arrival. Each large request is a batch of
+ * its own. Usually there is only one batch.
  */
 export function groupRequests(requests: readonly Submission[]): readonly (readonly Submission[])[] {
   const [firstRequest] = requests;
@@ -78,7 +90,7 @@ export function groupRequests(requests: readonly Submission[]): readonly (readon
 }
 
 /**
- * The requests for which a node has no capacity.
+ * Returns the requests that a node must refuse, because they exceed the limits of its queue.
  * @param countLeft how many more requests it may take
  * @param bytesLeft how many more bytes of large requests it may take
  */

@@ -3,21 +3,25 @@ import type { Opaque } from '../operations.ts';
 import type { ForwardedOutcome, Incarnation } from '../raft/events.ts';
 
 /**
- * What the leader does with a request. It appends a `command` to the log, serves a `query` from the applied state once a
- * majority has confirmed that it leads, and passes a `call` to its application.
+ * The kind of an operation says what the leader does with it. The leader appends a `command` to the log. It serves a
+ * `query` from the applied state, once a majority has confirmed that it leads. It passes a `call` to its application,
+ * such as the durable actors.
  */
 export type OperationKind = 'command' | 'query' | 'call';
 
 /** A request that only the leader can serve, from a client, an operator or a session read. */
 export type Submission = Pick<ClientRequest, 'client' | 'msgId' | 'bytes' | 'earlierMs'> & {
   readonly op: Opaque;
-  /** Operators' requests count as queries. */
+  /** What the leader does with the request. An operator's request has the kind `query`. */
   readonly kind: OperationKind;
-  /** The number of the session read that is waiting for the outcome; null if the client itself is. */
+  /**
+   * If a session read (`ryw_read`) has redirected this request to the leader, the id of that read, which gets the
+   * outcome. Null if the outcome goes straight to the client.
+   */
   readonly reader: number | null;
   /** When the client's request arrived. */
   readonly sinceMs: number;
-  /** A read must show the store at this index or later. */
+  /** For a read, the lowest log index that the serving state must have applied, such as the client's session token. */
   readonly minIndex: number;
 };
 
@@ -25,7 +29,7 @@ export type Submission = Pick<ClientRequest, 'client' | 'msgId' | 'bytes' | 'ear
 export type SettledRead = {
   readonly reader: number;
   readonly outcome: Opaque;
-  /** The log index at which the value was read, and the node that read it; null for errors of this node. */
+  /** The log index at which the node `servedBy` read the value. Both are null if this node produced an error itself. */
   readonly index: number | null;
   readonly servedBy: string | null;
 };
@@ -34,13 +38,18 @@ export type SettledRead = {
 export type Result = Omit<ForwardedOutcome, 'outcome'> & {
   readonly outcome: Opaque;
   readonly origin: Incarnation;
-  /** Only for a query: the number of bytes that the node has reserved for a large response, or 0. */
+  /**
+   * For a query, the number of bytes that the requesting node has reserved for a large response. With 0, the leader
+   * sends only the size of a large value, and the node asks again.
+   */
   readonly capacity?: number | undefined;
 };
 
-/** What can happen to requests that wait for their outcome. Times are this node's monotonic clock, in milliseconds. */
+/** The events of the request chart. All times are in milliseconds on this node's monotonic clock. */
 export type RequestEvent =
-  /** The requests are to be sent to the leader: it is a new one, or it has not responded in time. */
+  /**
+   * It is time to send the requests to the leader: they are new, the leader is new, or it has not responded in time.
+   */
   | { readonly type: 'forward.due'; readonly nowMs: number }
   /** Outcomes of some of the requests, at most one for each, reported by the node `servedBy`. */
   | {
@@ -48,7 +57,7 @@ export type RequestEvent =
       readonly outcomes: readonly ForwardedOutcome[];
       readonly servedBy: string;
     }
-  /** The client is about to stop waiting. `text` says what was missing. */
+  /** The requests have timed out. `text` tells the client what they were waiting for. */
   | { readonly type: 'deadline.passed'; readonly text: string }
   /** Too many requests wait at this node already. */
   | { readonly type: 'queue.full'; readonly text: string }
@@ -60,7 +69,9 @@ export type RequestEffect =
   | { readonly type: 'forward' }
   /** Respond to clients. */
   | { readonly type: 'respond'; readonly responses: readonly ClientResponse[] }
-  /** Read again: the value is large, and `bytes` says how large. */
+  /**
+   * Submit these reads again as large requests. The leader has sent only the size of each value, which is in `bytes`.
+   */
   | { readonly type: 'reads.postponed'; readonly reads: readonly Submission[] }
   /** Pass outcomes to the session reads that wait for them. */
   | { readonly type: 'reads.settled'; readonly reads: readonly SettledRead[] };

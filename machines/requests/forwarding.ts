@@ -18,12 +18,14 @@ import type {
 import { isLarge, LARGE_BYTES, type RequestContext } from './context.ts';
 import type { Result } from './events.ts';
 
-/** The messages that carry requests to the leader, and outcomes back. Their size is bounded. */
+/** This file packs requests into messages for the leader, and outcomes into messages back. Each has a bounded size. */
 
 /**
- * The messages for the leader of `term`. Reads and writes share messages; each request of an administrator has its own.
+ * Packs the open requests into messages for the leader of `term`. Reads and writes share messages, and each operator's
+ * request has its own.
  * @param maxBytes the most bytes of requests in one message; a larger request travels alone
- * @param firstIncarnation the first incarnation of this process. It marks calls, which keep it when `origin` changes
+ * @param firstIncarnation the first incarnation of this process. Calls always carry it, so that the leader recognizes a
+ *   retried call even after `origin` has changed
  */
 export function requestMessages(
   batches: readonly RequestContext[],
@@ -38,7 +40,7 @@ export function requestMessages(
   const adminMessages: MessageBody<AdminRequest>[] = [];
   let entries: Entry[] = [];
   let reads: QueuedRead[] = [];
-  // There is no message yet, so not even an empty request fits.
+  // A negative value makes the first request start a message, even if its size is 0.
   let bytesLeft = -1;
   for (const batch of batches) {
     const { requests } = batch;
@@ -104,7 +106,8 @@ export function outcomeMessages(
   const groups: OutcomeGroup[] = [];
   for (const { origin, number, index, outcome: fullOutcome, capacity } of results) {
     const fullBytes = OUTCOME_BYTES + sizeOf(fullOutcome);
-    // A node repeats a query once it has capacity for its large outcome. No other request can be repeated.
+    // In place of a large outcome, the leader sends its size, and the node repeats the query once it has capacity for
+    // it. Only queries can be repeated like this, so other outcomes are always sent whole.
     const isDeferred = capacity === 0 && fullBytes >= LARGE_BYTES;
     const outcome: LeaderOutcome = isDeferred ? { type: 'read_large', bytes: fullBytes } : fullOutcome;
     const bytes = isDeferred ? OUTCOME_BYTES : fullBytes;
@@ -123,7 +126,7 @@ export function outcomeMessages(
   });
 }
 
-/** The outcomes of one message. */
+/** The outcomes that go to one node in one message, and the room that is left in that message. */
 type OutcomeGroup = {
   readonly origin: Incarnation;
   readonly outcomes: ForwardedOutcome[];

@@ -5,11 +5,12 @@ import type { RequestEffect, RequestEvent } from './events.ts';
 import { removeSettled, reportsAll, respondToAll, respondToSome } from './responses.ts';
 
 /**
- * The life cycle of a client's request at the node that received it. The chart decides which errors are definite: the client
- * hears "refused" only if no log can contain its request. After a write was forwarded, no later event can show that:
- * the network may carry two copies, and a leader that refuses one may have appended the other.
+ * The request chart follows a client's request at the node that received it, and decides whether an error is definite.
+ * The client gets a definite error only if no log can contain its request. Once a write has been forwarded, nothing can
+ * prove that any more: the network may carry two copies, and a leader that refuses one may have appended the other.
  *
- * Requests of one kind that arrive together share one chart, because one message carries them. Each has its own response.
+ * Requests of one kind that arrive together share one chart, because one message carries them. Each has its own
+ * response.
  */
 const { update, effects, guard } = chartActions<RequestContext, RequestEvent, RequestEffect>();
 
@@ -37,7 +38,7 @@ export const requestMachine = setup({
     isRead: guard(({ kind }) => kind === 'read'),
     /** The requests are deduplicated, so they are safe to resend. Admin requests are not. */
     isRepeatable: guard(({ kind }) => kind !== 'admin'),
-    /** With these outcomes every request has its response. */
+    /** These outcomes settle all requests of the batch that are still open. */
     reportsAll: guard('outcomes.received', reportsAll),
   },
 }).createMachine({

@@ -5,7 +5,7 @@ import type { ForwardedOutcome, LeaderOutcome } from '../raft/events.ts';
 import type { OpenRequest, RequestContext } from './context.ts';
 import type { RequestEffect, RequestEvent, SettledRead, Submission } from './events.ts';
 
-/** How requests end: with the leader's outcome, or with an error of this node. */
+/** This file builds the responses that end requests: the leader's outcome, or an error from this node. */
 
 type OutcomesEvent = EventOf<RequestEvent, 'outcomes.received'>;
 type FailureEvent = EventOf<RequestEvent, 'deadline.passed' | 'queue.full' | 'node.failed'>;
@@ -51,7 +51,9 @@ export function removeSettled(context: RequestContext, { outcomes }: OutcomesEve
   return { requests, open };
 }
 
-/** The open request with this number, if an outcome at `index` settles it. */
+/**
+ * Returns the open request with this number, if an outcome at `index` is recent enough for its `minIndex`; else null.
+ */
 function findSettledRequest(
   { first, requests }: RequestContext,
   number: number,
@@ -61,7 +63,10 @@ function findSettledRequest(
   return request != null && index >= request.minIndex ? request : null;
 }
 
-/** The outcomes of an administrator's requests to transfer the leadership to this node. */
+/**
+ * Returns a successful outcome for each open request to transfer the leadership to `leader`. A node calls this when it
+ * learns of a new leader, because that is the only confirmation of a transfer.
+ */
 export function transfersTo(leader: string, { kind, first, requests }: RequestContext): ForwardedOutcome[] {
   if (kind !== 'admin') return [];
   return requests.flatMap((request, i): ForwardedOutcome[] => {
@@ -119,7 +124,7 @@ class ResponseCollector {
   }
 }
 
-/** The outcomes by ascending numbers, and only the latest of each number. Usually they are in order already. */
+/** Sorts outcomes by request number, and keeps only the latest for each number. Usually they are in order already. */
 export function sortOutcomes<T extends ForwardedOutcome>(outcomes: readonly T[]): readonly T[] {
   if (outcomes.every(({ number }, i) => i === 0 || number > outcomes[i - 1]!.number)) return outcomes;
   const latest = new Map(outcomes.map((outcome) => [outcome.number, outcome]));
