@@ -1,18 +1,21 @@
 import type { Json } from '../json.ts';
 
-/** A read from any replica that has applied everything that the client has seen. */
+/** A read-your-writes read. Any replica may serve it once it has applied everything that the client has seen. */
 export type RywReadOperation = {
   readonly type: 'ryw_read';
   readonly key: Json;
   /**
-   * The client's token: the response must not be older than this index. Null if the node remembers the token for the
-   * client.
+   * The client's session token: the read must see the state at this log index or a later one. If it is null, the node
+   * uses the token that it keeps for this client.
    */
   readonly lastWriteIndex: number | null;
   readonly preferFollower: boolean;
 };
 
-/** The outcome of a `ryw_read`, which this node or the leader has served. `written` is that of a `read_ok`. */
+/**
+ * The outcome of a `ryw_read`. `reason` is null if this node has served the read, and otherwise says why the leader
+ * has. `written` is the log index of the key's latest write.
+ */
 export type RywOutcome =
   | {
       readonly type: 'ryw_read_ok';

@@ -6,10 +6,10 @@ import type { ErrorOutcome, RegisterOutcome } from '../operations.ts';
 import type { RywOutcome } from './operations.ts';
 
 /**
- * One read that must not return an older state than its client has seen (the token). A follower that has applied this
- * index responds from its own state. A follower that is behind waits a little, and then forwards the read to the
- * leader. The leader serves it after a majority has confirmed that it leads (ReadIndex, thesis section 6.4), and from
- * a state that has reached the token.
+ * This chart runs one read-your-writes read. The read has a session token, which is the highest log index that its
+ * client has seen, and must not return an older state. A follower that has applied this index responds from its own
+ * state. A follower that is behind waits a little, and then forwards the read to the leader. The leader serves it after
+ * a majority has confirmed that it leads (ReadIndex, thesis section 6.4), and from a state that has reached the token.
  *
  * Each read has its own chart, which ends with the read.
  */
@@ -17,20 +17,20 @@ export type RywReadContext = {
   /** The name of this node. */
   readonly id: string;
   readonly key: Json;
-  /** The response must not be older than this index. */
+  /** The session token: the read must see the state at this log index or a later one. */
   readonly token: number;
   readonly preferFollower: boolean;
   /** When the request arrived, by this node's monotonic clock. */
   readonly sinceMs: number;
-  /** How long to wait until this node has applied the token. */
+  /** How long a follower waits to apply the log up to the token, before it forwards the read to the leader. */
   readonly waitMs: number;
   /** The index that this node had applied at the latest event. */
   readonly appliedIndex: number;
   /** Whether this node is the leader. A leader serves no read without the confirmation of a majority. */
   readonly leads: boolean;
   /**
-   * Whether the token covers everything that this node has shown to the client. Otherwise the leader has to serve the
-   * read.
+   * Whether the token can be trusted to cover all that the client has seen. It is false if this node may have forgotten
+   * the client's session, or is recovering from a lost log. The leader then serves the read.
    */
   readonly remembers: boolean;
   /** The outcome; null until the read ends. */
@@ -42,11 +42,11 @@ export type RywReadContext = {
 export type RywReadInput = Omit<RywReadContext, 'outcome' | 'waitedMs' | 'remembers'>;
 
 export type RywReadEvent =
-  /** The context is complete, so the chart can decide. */
+  /** The read has arrived, and the chart now decides which node serves it. */
   | { readonly type: 'read.began' }
   /** This node has applied the log up to `index`. */
   | { readonly type: 'applied'; readonly index: number; readonly nowMs: number }
-  /** This node has not applied the token in time. */
+  /** The wait is over, and this node has not applied the log up to the session token. */
   | { readonly type: 'wait.timeout' }
   /** The leader has changed. `leads` says whether this node is the new one. */
   | { readonly type: 'leader.changed'; readonly leads: boolean }
@@ -58,7 +58,7 @@ export type RywReadEvent =
       readonly servedBy: string | null;
       readonly nowMs: number;
     }
-  /** The input of this node has ended, so the read cannot be served any more. */
+  /** The node's standard input has ended. No more messages can arrive, so a waiting read can never be served. */
   | { readonly type: 'input.ended' };
 
 export type RywReadEffect =
@@ -79,7 +79,9 @@ function createContext({ input }: { input: RywReadInput }): RywReadContext {
   return { ...input, remembers: true, outcome: null, waitedMs: 0 };
 }
 
-/** The outcome for the client. If this node leads, it has served the read itself. */
+/**
+ * Converts the leader's response to the outcome for the client. If another node served the read, the outcome says why.
+ */
 function toClientOutcome(
   context: RywReadContext,
   event: ResponseEvent,
@@ -125,13 +127,13 @@ export const rywReadMachine = setup({
   },
   guards: {
     /**
-     * Only the leader may serve the read: the client prefers it, this node leads, or it does not know what the client
-     * has seen.
+     * Only the leader may serve the read: the client prefers it, this node is the leader, or this node does not know
+     * what the client has seen.
      */
     wantsLeader: guard(({ preferFollower, leads, remembers }) => leads || !preferFollower || !remembers),
-    /** This node has already applied the token. */
+    /** This node had already applied the log up to the session token when the read arrived. */
     hasApplied: guard(({ appliedIndex, token }) => appliedIndex >= token),
-    /** This node has now applied the token. */
+    /** With this event, the node has applied the log up to the session token. */
     reachesToken: guard('applied', ({ token }, { index }) => index >= token),
     /** This node has become the leader. */
     leadsNow: guard('leader.changed', (_context, { leads }) => leads),

@@ -3,31 +3,38 @@ import { chartActions } from '../chart.ts';
 import type { ClockToken, SignedEvent } from './token.ts';
 
 /**
- * The highest log index that one client has seen: the `last_write_index` of its next read. That read must not return an
- * older state. So the client reads its own writes, and never an older state than before (Terry et al., "Session
- * Guarantees for Weakly Consistent Replicated Data", 1994).
+ * A session remembers the highest log index that one client has seen. That index is the token (`last_write_index`) of
+ * the client's next read, which must not return an older state. So the client reads its own writes, and its reads are
+ * monotonic (Terry et al., "Session Guarantees for Weakly Consistent Replicated Data", 1994).
  *
- * The conflict store has no log, so there the session is a version vector of its own writes, and reads do not change it.
+ * The conflict store has no log. There, a session keeps a version vector of its own writes, which reads do not change.
  *
- * `actorum/client` runs this chart for each of its sessions. A node runs it as a virtual actor for each client that
- * sends no token.
+ * `actorum/client` runs this chart for each of its sessions. A node runs it for each client that sends no token.
  */
 export type SessionContext = {
-  /** The `last_write_index` of the next read; 0 outside of `tracking`. */
+  /**
+   * The highest log index that the client has seen, and so the token of its next read; 0 unless in state `tracking`.
+   */
   readonly lastSeenIndex: number;
-  /** The session's writes, which a node of the conflict store needs before it serves the session; null outside of `trackingClock`. */
+  /**
+   * The session's writes to the conflict store. A node must have them before it serves the session. Null unless in
+   * state `trackingClock`.
+   */
   readonly clock: ClockToken | null;
 };
 
 export type SessionEvent =
-  /** A reply with this index is sent to the client. */
+  /** The client has been given a response that reflects the log up to this index. */
   | { readonly type: 'index.shown'; readonly index: number }
-  /** The conflict store has responded to a write with `clock`, which takes the place of the events that the node has checked. */
+  /**
+   * The conflict store has responded to a write with the token `clock`. It supersedes `replaced`, the token that the
+   * client sent with that write.
+   */
   | { readonly type: 'clock.shown'; readonly clock: ClockToken; readonly replaced: ClockToken }
-  /** The cluster has never issued the token, or has lost its writes. */
+  /** A node has refused the session's token, because the cluster never issued it, or has lost its writes. */
   | { readonly type: 'token.refused' };
 
-/** Later reads of the client must see at least this index. */
+/** Reports that the session token has advanced: later reads of the client must see at least this log index. */
 export type SessionEffect = { readonly type: 'token.advanced'; readonly index: number };
 
 /** Whether a token has this event, or a later one of its actor. */
@@ -35,7 +42,10 @@ function hasEvent(token: ClockToken, [actor, count]: SignedEvent): boolean {
   return token.some((event) => event[0] === actor && event[1] >= count);
 }
 
-/** Adds the token of a response. Concurrent writes may have added events that its node has not seen. */
+/**
+ * Merges the token of a response (`shown`) into the session's token (`known`). It drops the events of the token that
+ * was sent with the request (`replaced`), but keeps those that concurrent writes have added since.
+ */
 function mergeClocks(known: ClockToken, shown: ClockToken, replaced: ClockToken): ClockToken {
   const kept = known.filter((event) => !hasEvent(replaced, event) && !hasEvent(shown, event));
   return [...kept, ...shown.filter((event) => !hasEvent(kept, event))];

@@ -1,29 +1,38 @@
 import { setup } from 'xstate';
 import { chartActions } from '../chart.ts';
 
-/** How long a request waits for a push, which normally takes one network delay. */
+/**
+ * How long a request waits for a peer to push the session's missing writes. A push normally takes one network delay.
+ */
 export const PUSH_WAIT_MS = 100;
-/** How long it then waits for a sync with the peers. */
+/** How long a request waits for anti-entropy with the peers, after no push has brought the session's missing writes. */
 export const SYNC_WAIT_MS = 250;
 
 /**
- * One request at a node of the conflict store whose clock does not cover the session token (Terry et al. 1994, section
- * 5). There is no leader to ask, so the node waits briefly, and then lets the client try another node.
+ * This chart runs one request at a node of the conflict store that lacks some writes of the client's session token
+ * (Terry et al. 1994, section 5). There is no leader to ask. So the node waits briefly for those writes, and then tells
+ * the client to try another node.
  */
 export type TokenWaitContext = {
-  /** False if the client has little time left, or if a missing event comes from an unreachable node. */
+  /**
+   * Whether it is worth waiting for the missing writes. It is false if the client has little time left, or if one of
+   * them comes from an unreachable node.
+   */
   readonly mayWait: boolean;
 };
 
 export type TokenWaitEvent =
-  /** The request has arrived. `isLost` says that a sync with every member has not brought the missing events. */
+  /** The request has arrived. `isLost` is true if even a sync with every member has not brought the missing writes. */
   | { readonly type: 'wait.began'; readonly isLost: boolean }
-  /** The node clock now covers the token. */
+  /** The node now has all writes that the session token names. */
   | { readonly type: 'token.covered' }
   /** The timer has expired. */
   | { readonly type: 'wait.timeout'; readonly isLost: boolean };
 
-/** The final states of the chart. */
+/**
+ * How a wait for a session's writes ends. `covered`: the node has them, and serves the request. `behind`: it still
+ * lacks some, and the client should try another node. `lost`: no member has them, and the session must start again.
+ */
 export type TokenVerdict = 'covered' | 'behind' | 'lost';
 
 export type TokenWaitEffect =
@@ -52,9 +61,9 @@ export const tokenWaitMachine = setup({
     refuseToken: effects(() => [{ type: 'finish', verdict: 'lost' }]),
   },
   guards: {
-    /** The missing events may arrive in time. */
+    /** The session's missing writes may still arrive before the client's deadline. */
     mayWait: guard(({ mayWait }) => mayWait),
-    /** No member has the missing events. */
+    /** No member of the cluster has the session's missing writes. */
     isLost: guard('wait.began', 'wait.timeout', (_context, { isLost }) => isLost),
   },
 }).createMachine({
