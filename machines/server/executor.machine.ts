@@ -2,27 +2,36 @@ import { setup } from 'xstate';
 import { chartActions } from '../chart.ts';
 
 /**
- * How a node supervises its executor, the process that runs the user's code. The node restarts an executor that ends or
- * stops responding (Armstrong 2003, Making reliable distributed systems in the presence
- * of software errors, 5.2).
+ * This chart supervises a node's executor, the child process that runs the user's code. The node restarts an executor
+ * that exits or stops responding (Armstrong 2003, Making reliable distributed systems in the presence of software
+ * errors, 5.2).
  *
- * The chart counts ticks of the node's timer instead of reading a clock. So a pause of the node is not blamed on the executor.
+ * The chart counts ticks of the node's timer instead of reading a clock. So a pause of the node itself is not mistaken
+ * for a silent executor.
  */
 
-/** A piece of the user's code, and the actor for which it runs. */
+/**
+ * A task is one run of the user's code in the executor: a step of an actor, an invocation, or a call such as a schema's
+ * validation.
+ */
 export type ExecutorTask = {
-  /** Empty for a call, such as that of a schema. */
+  /**
+   * The actor for which the code runs. It is empty for a call that belongs to no actor, such as a schema's validation.
+   */
   readonly actor: string;
   /** The id of the step or call; 0 for an invocation. */
   readonly id: number;
 };
 
-/** Why an executor has ended. */
+/** Describes why the executor process has exited, and which of the user's code may be to blame. */
 export type ExecutorEnding = {
-  /** A clause for error messages, whose subject is the user's code, such as `it has called process.exit(1)`. */
+  /** The cause, worded for an error message about the user's code, such as `it has called process.exit(1)`. */
   readonly reason: string;
   readonly stack?: string | undefined;
-  /** The task that was running; `module` for code outside of all tasks; null if that is unknown, or if none ran. */
+  /**
+   * The task that was running at the exit. It is `module` for code outside of all tasks, and null if no code was
+   * running, or if that is unknown.
+   */
   readonly suspect: ExecutorTask | 'module' | null;
   /** Whether the suspect has certainly caused the exit. False for a signal or a full heap, which can hit any code. */
   readonly isCertain: boolean;
@@ -34,11 +43,14 @@ export type ExecutorContext = {
   readonly maxSilentTicks: number;
   /** The ticks since the latest heartbeat, or since the state was entered. */
   readonly ticks: number;
-  /** An executor has loaded the user's modules at least once. */
+  /** True once any executor of this node has loaded the user's modules. After that, a failed start is retried. */
   readonly hasLoaded: boolean;
-  /** The starts that have failed in a row. */
+  /** The number of consecutive failed starts, which sets the backoff before the next one. */
   readonly failedStarts: number;
-  /** An executor has ended for an unknown reason. Later ones report each task before it runs, which costs time. */
+  /**
+   * True once an executor has exited without a certain culprit. Later executors then announce each task before they run
+   * it, so that the node can tell which one crashes. That costs time, so it is off at first.
+   */
   readonly reportsTasks: boolean;
 };
 
@@ -61,15 +73,21 @@ export type ExecutorEffect =
   /** Ask the executor to stop its invocations and to exit. */
   | { readonly type: 'finish' }
   | { readonly type: 'kill' }
-  /** All running work is lost. Suspend the culprit, if there is one, and start the other work again. */
+  /**
+   * Recover from the executor's exit, which has lost all its running work. Suspend the actor that caused it, if there
+   * is one, and start the other work again.
+   */
   | { readonly type: 'recover'; readonly ending: ExecutorEnding }
   /** Report that the user's modules cannot be loaded. */
   | { readonly type: 'complain'; readonly ending: ExecutorEnding };
 
 export const TICK_MS = 250;
-/** The time to exit after `finish`: one second. */
+/** An executor that was asked to exit is killed after this many ticks, which is one second. */
 const FINISH_TICKS = 4;
-/** The time to load the modules again: one minute. The first start has no limit. */
+/**
+ * A restarted executor is killed if it has not loaded the user's modules after this many ticks, which is one minute.
+ * The first start has no limit.
+ */
 const LOAD_TICKS = 240;
 const MAX_BACKOFF_TICKS = 20;
 

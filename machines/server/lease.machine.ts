@@ -4,11 +4,11 @@ import { ERROR } from '../error-codes.ts';
 import type { ErrorOutcome } from '../operations.ts';
 
 /**
- * A lease deletes its keys unless it is renewed in time. Grants, revocations and expiries go through the log. Most
- * renewals do not: the leader keeps them in its memory, after a majority has confirmed that it leads. Three rules keep
- * such a lease from ending early (decision 0097):
+ * A lease deletes its keys unless a client renews it in time. Grants, revocations and expiries go through the Raft log.
+ * Most renewals do not: the leader keeps them in its memory, after a majority has confirmed that it leads. Three rules
+ * keep a lease that was renewed only in memory from expiring early (decision 0097):
  *
- * 1. An expiry carries the due time from the leader's memory.
+ * 1. The log entry of an expiry carries the due time from the leader's memory, so every replica checks against it.
  * 2. The leader does not renew an overdue lease in memory, because its expiry may be in the log already.
  * 3. The memory is lost with the leader's term, so the TTL starts again at the end of that term.
  *
@@ -22,27 +22,36 @@ export type LeaseContext = {
 };
 
 export type LeaseEvent =
-  /** The log grants the lease. */
+  /** A log entry that grants the lease is applied. */
   | { readonly type: 'grant'; readonly ttlMs: number; readonly nowMs: number }
-  /** The leader has applied the grant, long after it appended the entry. No other node sees this event. */
+  /** The grant took long to commit, so the leader restarts the TTL in its memory. No other node sees this event. */
   | { readonly type: 'grant.delayed'; readonly nowMs: number }
-  /** The log renews the lease. */
+  /** A log entry that renews the lease is applied. */
   | { readonly type: 'renew'; readonly nowMs: number }
-  /** The leader has a renewal, and a majority has since confirmed that it leads. No other node sees this event. */
+  /**
+   * A client's renewal has reached the leader, and a majority has since confirmed that it leads. It bypasses the log,
+   * so no other node sees this event.
+   */
   | { readonly type: 'keepAlive'; readonly nowMs: number }
-  /** The leader has changed. `lastLoggedMs` is the latest time in the old leader's entries; the clock continues from it. */
+  /**
+   * The leader has changed. `lastLoggedMs` is the latest time in the old leader's log entries, from which the lease
+   * clock continues.
+   */
   | { readonly type: 'term.ended'; readonly lastLoggedMs: number }
-  /** The log ends the lease at a client's request. */
+  /** A log entry that revokes the lease at a client's request is applied. */
   | { readonly type: 'revoke' }
-  /** A leader has found the lease overdue. `leaderDueMs` is the due time in its memory as it appended this entry, or 0. */
+  /**
+   * A log entry that expires the lease is applied. `leaderDueMs` is the due time that the leader had in its memory when
+   * it appended the entry, or 0. The lease survives if a renewal has moved its due time to `nowMs` or later.
+   */
   | { readonly type: 'expire'; readonly nowMs: number; readonly leaderDueMs: number };
 
 export type LeaseEffect =
   /** Store the lease in the replicated state, and in the index of due times. */
   | { readonly type: 'store'; readonly ttlMs: number; readonly dueMs: number }
-  /** Keep the due time in the leader's memory. A renewal can then be acknowledged. */
+  /** Keep the new due time only in the leader's memory. That is enough to acknowledge the renewal to the client. */
   | { readonly type: 'remember'; readonly ttlMs: number; readonly dueMs: number }
-  /** Send the renewal through the log instead. */
+  /** Append the renewal to the log, because the leader may not handle it in memory. */
   | { readonly type: 'deferToLog' }
   /** Delete the lease and its keys, all in one revision. */
   | { readonly type: 'remove' }
@@ -88,8 +97,8 @@ export const leaseMachine = setup({
   },
   guards: {
     /**
-     * More than a TTL has passed since the latest renewal. Times are rounded down, so a difference of exactly one TTL
-     * could be slightly less in real time.
+     * More than a TTL has passed since the latest renewal. The comparison is strict because times are rounded down, so
+     * a difference of exactly one TTL could be slightly less in real time.
      */
     isOverdue: guard('expire', 'keepAlive', ({ dueMs }, { nowMs }) => nowMs > dueMs),
     /** More than a TTL has passed since the latest renewal in the log, and since the latest in the leader's memory. */

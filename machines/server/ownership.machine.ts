@@ -2,20 +2,23 @@ import { setup } from 'xstate';
 import { chartActions } from '../chart.ts';
 
 /**
- * How a worker on PostgreSQL gets partitions of the actors, and gives them up. A worker has a session with a lease, which
- * the clock of the database times. A partition belongs to at most one session, and gets a new epoch with each owner. The
- * database refuses a commit of another session or epoch, so safety needs no clock (Burrows 2006, Chubby, 2.4 and 2.8).
+ * This chart decides when a worker on PostgreSQL acquires and releases partitions of the actors. A worker has a session
+ * with a lease, which is timed by the database's clock. A partition belongs to at most one session, and gets a new
+ * epoch with each owner. The database refuses a commit from another session or epoch, so safety does not depend on
+ * clocks (Burrows 2006, Chubby, 2.4 and 2.8).
  *
- * The chart has one statement in flight at a time. The runtime repeats a statement until it has a response, or until the
- * lease has ended. So each statement may also arrive a second time, and late.
+ * The chart has one SQL statement in flight at a time. The worker retries it until it gets a response, or until the
+ * lease has ended. So each statement may also reach the database a second time, and late.
  */
 
 /** A partition, and the epoch in which a session owns it. */
 export type Claim = readonly [partition: number, epoch: number];
 
-/** What a renewal tells a worker. */
+/**
+ * What the database reports when a worker renews its lease. The worker computes its share of the partitions from it.
+ */
 export type Renewal = {
-  /** The number of partitions, and how many have no owner. */
+  /** The number of all partitions. `free` is how many of them have no owner. */
   readonly total: number;
   readonly free: number;
   /**
@@ -24,7 +27,7 @@ export type Renewal = {
    */
   readonly sessions: number;
   readonly rank: number | null;
-  /** The partitions of this session. */
+  /** The partitions that the database lists as owned by this worker's session. */
   readonly owned: readonly number[];
 };
 
@@ -33,7 +36,9 @@ export type OwnershipContext = {
   readonly held: readonly Claim[];
   /** The held partitions that this worker is giving up. */
   readonly surplus: readonly Claim[];
-  /** A tick arrived while a statement was in progress. */
+  /**
+   * True if a tick has arrived since the latest renewal began. The worker renews as soon as no statement is in flight.
+   */
   readonly isDue: boolean;
   readonly isStopping: boolean;
 };
@@ -43,16 +48,19 @@ export type OwnershipEvent =
   | { readonly type: 'tick' }
   | { readonly type: 'joined' }
   | { readonly type: 'join.failed' }
-  /** `busy` lists the partitions whose running promises may still finish before they move. */
+  /**
+   * The database has renewed the lease. `busy` lists the partitions with running invocations, which the worker lets
+   * finish before it releases those partitions.
+   */
   | ({ readonly type: 'renewed'; readonly busy?: readonly number[] } & Renewal)
   /** The session has acquired partitions. `claims` are all that it owns now, including the earlier ones. */
   | { readonly type: 'acquired'; readonly claims: readonly Claim[] }
-  /** The partitions to release have no uncommitted steps. */
+  /** The partitions that the worker is releasing have no uncommitted steps any more. */
   | { readonly type: 'drained' }
   | { readonly type: 'released' }
   /**
-   * The database has refused a statement of the session, or has confirmed none for the length of the lease. Or the
-   * worker cannot run actors, because its clock is wrong or its executor does not start.
+   * The worker's session is over. The database has refused one of its statements, or has confirmed none for the length
+   * of the lease. Or the worker cannot run actors, because its clock is wrong or its executor does not start.
    */
   | { readonly type: 'lost' }
   | { readonly type: 'stop' };
@@ -62,13 +70,16 @@ export type OwnershipEffect =
   | { readonly type: 'join' }
   /** Extend the lease, and end the sessions whose leases have expired. */
   | { readonly type: 'renew' }
-  /** Take free partitions, until the session has `share`. */
+  /** Claim unowned partitions, until the session owns `share` of them in total. */
   | { readonly type: 'acquire'; readonly share: number }
   /** Begin to run the actors of these partitions. */
   | { readonly type: 'adopt'; readonly claims: readonly Claim[] }
   /** Begin no more steps in these partitions, and wait for their commits. */
   | { readonly type: 'drain'; readonly claims: readonly Claim[] }
-  /** Stop the invocations of these partitions, forget their actors, and free them. `isLast` ends the session, too. */
+  /**
+   * Stop the invocations in these partitions, unload their actors, and mark the partitions as unowned in the database.
+   * If `isLast` is true, end the worker's session, too.
+   */
   | { readonly type: 'release'; readonly claims: readonly Claim[]; readonly isLast: boolean }
   /** Stop all invocations, and discard all that is not committed. */
   | { readonly type: 'abandon' }
@@ -79,7 +90,10 @@ export function shareOf({ total, sessions, rank }: Renewal): number {
   return rank === null ? 0 : Math.floor(total / sessions) + (rank < total % sessions ? 1 : 0);
 }
 
-/** Chooses the partitions to give up, idle ones first. The `idle` ones can move now, the `waiting` ones later. */
+/**
+ * Chooses the partitions that a worker gives up to get down to its share, and prefers those that are not busy. It can
+ * release the `idle` ones now, and the `waiting` ones when their invocations have finished.
+ */
 export function splitSurplus(
   held: readonly Claim[],
   share: number,
@@ -149,8 +163,8 @@ export const ownershipMachine = setup({
         renewal.owned.length > held.length || (renewal.free > 0 && held.length < shareOf(renewal)),
     ),
     /**
-     * The worker holds more than its share, and no promise runs in one of the surplus partitions. That partition can
-     * move even while others are busy.
+     * The worker holds more than its share, and at least one surplus partition has no running invocation. The worker
+     * can release that partition even while others are busy.
      */
     mayRelease: guard(
       'renewed',
