@@ -2,7 +2,7 @@
 export class InvariantViolation extends Error {
   override readonly name = 'InvariantViolation';
   readonly rule: string;
-  /** How the rule is broken: a sentence, or the values involved. */
+  /** A sentence that says how the rule was broken, or the values involved. */
   readonly evidence: unknown;
 
   constructor(rule: string, evidence?: unknown) {

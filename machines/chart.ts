@@ -7,16 +7,17 @@ import {
 } from 'xstate';
 
 /**
- * Charts act in only two ways: an action updates the context, or it emits effects. Both are pure functions with a
- * name in `setup`, so the config of a chart is JSON. Tools can draw, explore and replay it.
+ * This file has the helpers from which the protocol charts build their actions and guards. An action either updates the
+ * context or emits effects. Both kinds are pure functions with a name in `setup`. So the config of a chart is JSON,
+ * which tools can draw, explore and replay.
  */
 
-// XState's type of an action has nine parameters, and only these matter here. This is the only place with unchecked types. The
-// functions that charts pass to `chartActions` are fully checked.
+// `Any` lets this file wrap XState's `assign` and `enqueueActions` without spelling out the nine type parameters of an
+// action. It does not leak: the functions that charts pass to `chartActions` are fully type-checked.
 // biome-ignore lint/suspicious/noExplicitAny: the only boundary to XState's inference.
 type Any = any;
 
-/** The event of a union with the type `T`. */
+/** Selects from a union of events the one whose `type` is `T`. */
 export type EventOf<TEvent extends EventObject, T extends TEvent['type']> = Extract<TEvent, { type: T }>;
 
 type Action<TContext, TEvent extends EventObject, TEffect extends EventObject> = ActionFunction<
@@ -40,9 +41,11 @@ type Guard<TContext, TEvent> = (args: { context: TContext; event: TEvent }) => b
  * - `effects(fn)`: an action that emits the effects that `fn` returns, in order.
  * - `guard(fn)`: a condition.
  *
- * Each `fn` gets the context and the event. Event types before the function restrict the event; any other event
- * throws, because the chart is wrong. The result is an ordinary action or guard of XState. It also has the function
- * itself as `pureUpdate`, `pureEffects` or `pureGuard`, which the accelerator calls directly (decision 0009).
+ * Each `fn` gets the context and the event. You can list event types before `fn` to narrow its event. Any other event
+ * then throws, because it means that the chart is wrong.
+ *
+ * The result is an ordinary XState action or guard. It also exposes the pure function as `pureUpdate`, `pureEffects` or
+ * `pureGuard`. The accelerator, which replays XState's steps, calls that directly (decision 0009).
  */
 export function chartActions<TContext, TEvent extends EventObject, TEffect extends EventObject>() {
   type EventTypes = readonly TEvent['type'][];

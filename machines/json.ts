@@ -26,7 +26,7 @@ function sortedText(value: Json): string {
   return `{${members.join(',')}}`;
 }
 
-/** About how long a value is as JSON. Escapes are not counted. */
+/** Estimates the length of a value as JSON. It ignores the escapes of a plain string, and takes 8 for a number. */
 export function lengthOf(value: Json): number {
   if (typeof value === 'string') return value.length + 2;
   return typeof value === 'object' ? JSON.stringify(value).length : 8;
@@ -57,8 +57,9 @@ export function sameJson(a: Json, b: Json): boolean {
 type JsonObject = { readonly [name: string]: Json };
 
 /**
- * `JSON.parse`, which no other code may call. In Node 24.16 and 26.10, it can replace a field name that has an escape
- * with a name from an earlier text, such as one of another user (findings/node-json-parse-confuses-escaped-names.sh).
+ * Parses JSON like `JSON.parse`, which no other code may call because of a bug in Node 24.16 and 26.10. There,
+ * `JSON.parse` can replace a field name that contains an escape with a name from an earlier text, which may be another
+ * user's (findings/node-json-parse-confuses-escaped-names.sh). This function works around that.
  * @throws SyntaxError
  */
 export function fromJson(text: string): ReturnType<typeof JSON.parse> {
@@ -68,23 +69,28 @@ export function fromJson(text: string): ReturnType<typeof JSON.parse> {
 
 const CONFUSES_NAMES = confusesNames();
 
-/** The bug needs a shape with only one known successor, so the probe has a number of fields that is rare. */
+/**
+ * Tests whether this version of Node has the `JSON.parse` bug that `fromJson` works around. The bug appears only if V8
+ * knows exactly one successor of an object's shape. So the probe uses a number of fields that other objects rarely
+ * have.
+ */
 function confusesNames(): boolean {
   const fields = Array.from({ length: 47 }, (_, number) => `"probe${number}":0`).join();
   const [earlier, later] = ['\\', '\n'].map((name) => JSON.parse(`{${fields},${JSON.stringify(name)}:0}`));
   return Object.keys(earlier).at(-1) === Object.keys(later).at(-1);
 }
 
-/** Matches after a string that is the name of a field. */
+/** Matches the colon that follows a field name, at a given position of a JSON text. */
 const COLON = /\s*:/y;
 
-/** Matches at the end of each name that has an escape, and seldom elsewhere. */
+/** A fast filter that matches at the end of each field name that contains an escape, and seldom elsewhere. */
 const MAYBE_ESCAPED_NAME = /"[ \t\n\r:](?<=\\.[^"\\]*".)/s;
 
-/** @param text valid JSON */
+/** Whether a valid JSON text has a field name that contains a backslash escape. */
 function hasEscapedName(text: string): boolean {
   const first = text.indexOf('\\');
-  // Our records have JSON within strings. Visiting each of its quotes would add 40 % to the time of parsing.
+  // Stored records often have JSON inside strings, with many escaped quotes. Visiting each of those would add 40 % to
+  // the time of parsing, so a regular expression rules out most such texts first.
   if (first < 0 || (text[first + 1] === '"' && !MAYBE_ESCAPED_NAME.test(text))) return false;
   for (let at = first; at >= 0; at = text.indexOf('\\', at)) {
     at = findStringEnd(text, at);
@@ -107,7 +113,10 @@ function isBeforeColon(text: string, at: number): boolean {
   return COLON.test(text);
 }
 
-/** Parses valid JSON with an alias for each field name, and then restores the names. */
+/**
+ * Parses valid JSON without letting `JSON.parse` see an escaped field name, which it could confuse with another. It
+ * replaces each name by a plain alias, parses that text, and then restores the names.
+ */
 function parseWithAliases(text: string): unknown {
   const aliases = new Map<string, string>();
   const pieces: string[] = [];
@@ -150,10 +159,13 @@ export function parseJson(text: string): Json | undefined {
 
 declare const IS_JSON: unique symbol;
 
-/** Text that is valid JSON. Contexts and events travel in this form, so that nodes need not parse them. */
+/**
+ * A string that is known to be valid JSON. The contexts and events of durable actors travel in this form, so that nodes
+ * need not parse them.
+ */
 export type JsonText = (string & { readonly [IS_JSON]: true }) | '{}' | '[]' | 'null';
 
-/** Takes the place of a text that is stored elsewhere, such as in a delta or in the history. */
+/** A placeholder for a JSON text that is left out because it is stored elsewhere, such as in the actor's history. */
 export const OMITTED = '' as JsonText;
 
 export function toJson(value: unknown): JsonText {
@@ -164,12 +176,17 @@ export function jsonList(items: readonly JsonText[]): JsonText {
   return `[${items.join()}]` as JsonText;
 }
 
-/** The fields of an object, with values that need no encoding. Names must need no escapes. Undefined omits a field. */
+/**
+ * The fields from which `jsonObject` builds an object. Each value is already JSON text, a number or a boolean, and
+ * `undefined` omits the field. The names are not escaped, so they must be plain.
+ */
 export type JsonFields = { readonly [name: string]: JsonText | number | boolean | undefined };
 
 /**
- * Joins the fields of several objects without parsing them. A text must begin and end with its braces.
- * @example jsonObject({ index: 7 }, toJson({ value: 'paid' }), { emitted: '[]' }) // {"index":7,"value":"paid","emitted":[]}
+ * Builds the JSON text of one object from the fields of several, without parsing them. A part that is JSON text must
+ * begin and end with its braces.
+ * @example
+ * jsonObject({ index: 7 }, toJson({ value: 'paid' }), { emitted: '[]' }) // {"index":7,"value":"paid","emitted":[]}
  */
 export function jsonObject(...parts: readonly (JsonText | JsonFields)[]): JsonText {
   const pieces: unknown[] = [];
@@ -184,7 +201,7 @@ export function jsonObject(...parts: readonly (JsonText | JsonFields)[]): JsonTe
   return pieces.join('') as JsonText;
 }
 
-/** A value as JSON for a message, with at most `length` characters. */
+/** Formats a value as JSON for an error message, shortened to at most `length` characters. */
 export function excerpt(value: unknown, length = 300): string {
   const text = JSON.stringify(value) ?? 'nothing';
   return text.length <= length ? text : `${text.slice(0, length - 3)}...`;
@@ -197,7 +214,7 @@ export function excerpt(value: unknown, length = 300): string {
  */
 export const TYPES_MARK = '\t';
 
-/** JSON without its fields `$types`. */
+/** Removes the `$types` fields, which record where a JSON text has dates and maps, without parsing the text. */
 export function withoutTypes<Text extends string>(text: Text): Text {
   return text.includes(TYPES_MARK) ? (text.replace(/\t[^\t]*\t/g, '') as Text) : text;
 }

@@ -1,11 +1,11 @@
 /**
- * The state of a pseudo-random generator: an unsigned 32-bit integer. Charts keep it in their context, so the same
- * events give the same results. (mulberry32 by Tommy Ettinger, public domain. Suitable for timeouts, not for
- * secrets.)
+ * The state of a pseudo-random generator is an unsigned 32-bit integer. Charts keep it in their context, so the same
+ * events give the same results. The generator is mulberry32 by Tommy Ettinger (public domain). It is suitable for
+ * timeouts, but not for secrets.
  */
 export type RandomState = number;
 
-/** The next state. */
+/** Advances the generator by one step. */
 export function nextRandom(state: RandomState): RandomState {
   return (state + 0x6d2b79f5) >>> 0;
 }
