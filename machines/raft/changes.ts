@@ -192,11 +192,10 @@ export function chooseTransferee(context: RaftContext, event: TransferEvent): Co
 }
 
 /**
- * Whether the leader should hand over because its own disk has stalled while the followers keep up. Both must hold:
- *
- * - Its disk has completed no write since the last quorum check, and lacks an entry that was committed by then.
- * - A majority without the leader has stored everything that it had written by then, and so can elect a successor
- *   quickly.
+ * Whether the leader should hand over because its own disk has stalled while the followers keep up. The disk has
+ * stalled if it has completed no write since the last quorum check, and lacks an entry that was committed by then. The
+ * followers keep up if a majority without the leader has all entries written before that check, and so can elect a
+ * successor quickly.
  *
  * If a majority has slow disks, the leader stays. Otherwise slow nodes would keep passing the leadership around.
  */

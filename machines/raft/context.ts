@@ -31,11 +31,10 @@ export type OwnLog = {
 };
 
 /**
- * The mode in which a leader replicates its log to one follower, as in etcd:
- *
- * - `probing`: the leader looks for the last entry that both logs share, with one message at a time.
- * - `replicating`: it has found that entry, and pipelines entries without waiting for responses.
- * - `snapshot`: the follower needs entries that the leader has truncated, and receives a snapshot instead.
+ * The mode in which a leader replicates its log to one follower, as in etcd. In `probing`, the leader looks for the
+ * last entry that both logs share, with one message at a time. In `replicating`, it has found that entry, and pipelines
+ * entries without waiting for responses. In `snapshot`, the follower needs entries that the leader has truncated, and
+ * receives a snapshot instead.
  */
 export type ReplicationState = 'probing' | 'replicating' | 'snapshot';
 

@@ -340,13 +340,11 @@ export type RaftEvent =
   /** The node needs a checkpoint soon, to free disk space or memory, or to shorten its next start. */
   | { readonly type: 'checkpoint.requested' }
   /**
-   * The checkpoint at `index` is durable, so the log before it can be compacted.
-   *
-   * - `stateBytes` is the size of the state. A larger state lengthens the interval between checkpoints, and lets a
-   *   leader retain more of its log for a follower that is down.
-   * - `freeBytes` is the free space on this node's disk, if it has one. It limits the log that is retained for
-   *   followers, which is then kept only on the disk.
-   * - `freeBytesByPeer` is the free space that each other node has last reported.
+   * The checkpoint at `index` is durable, so the log before it can be compacted. `stateBytes` is the size of the state.
+   * A larger state lengthens the interval between checkpoints, and lets a leader retain more of its log for a follower
+   * that is down. `freeBytes` is the free space on this node's disk, if it has one. It limits the log that is retained
+   * for followers, which is then kept only on the disk. `freeBytesByPeer` is the free space that each other node has
+   * last reported.
    */
   | {
       readonly type: 'checkpoint.durable';
