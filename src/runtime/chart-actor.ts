@@ -3,14 +3,15 @@ import type { AnyStateMachine, EmittedFrom, EventFromLogic, InputFrom, SnapshotF
 import type { Stepper } from './step.ts';
 
 /**
- * How events pass between actors: `emit` puts them on an RxJS subject, and `listen` takes them from it.
+ * This file defines how events pass between actors: `emit` puts an event on an RxJS subject, and `listen` receives it.
  *
- * RxJS catches the errors of subscribers, and reports them later on a new stack. Until then, a node with a broken
- * invariant would respond to more messages. So `listen` keeps the error, and `emit` throws it: the actor that caused it
- * stops in the middle of its step, and the process ends.
+ * An error in a receiver is thrown at the sender: `listen` catches it, and `emit` rethrows it. The sending actor then
+ * stops in the middle of its step, and the process ends. RxJS by itself would report the error later, on a new stack,
+ * and until then a node with a broken invariant would keep responding to messages.
  *
- * Actors use a bare subject without operators. Every effect of every step passes through it, so an operator would cost
- * time for each effect, and would catch errors itself. Operators are for observers: see `NodeStreams` in replica.ts.
+ * Actors use bare subjects, without RxJS operators. Every effect of every step passes through a subject, so an operator
+ * would cost time for each effect, and would catch errors itself. Only observers use operators: see `NodeStreams` in
+ * replica.ts.
  */
 
 /** The number of `emit` calls that have not returned yet. */
@@ -18,10 +19,15 @@ let emitDepth = 0;
 /** The error that a listener has thrown, until the innermost `emit` rethrows it. */
 let pendingFailure: { readonly error: unknown } | null = null;
 
-/** A subject, as its senders see it. Send with `emit`: a direct call of `next` does not throw the receiver's error. */
+/**
+ * The sending side of an RxJS subject. Send with `emit`, because calling `next` does not throw the receiver's error.
+ */
 export type Inbox<T> = { readonly next: (value: T) => void };
 
-/** @throws what a listener throws */
+/**
+ * Sends a value to the listeners of a subject, synchronously.
+ * @throws the error that a listener has thrown
+ */
 export function emit<T>(subject: Inbox<T>, value: NoInfer<T>): void {
   emitDepth += 1;
   subject.next(value);
@@ -47,19 +53,25 @@ export function listen<T>(source: Observable<T>, handle: (value: T) => void): vo
   });
 }
 
-/** Creates a subject that passes each event to `handle` at once, even while `handle` is running. See `Mailbox`. */
+/**
+ * Creates a subject that passes each event to `handle` immediately. An event that is sent while `handle` is running
+ * re-enters it. A handler that must finish one event before the next needs a `Mailbox`.
+ */
 export function createInbox<T>(handle: (event: T) => void): Subject<T> {
   const inbox = new Subject<T>();
   listen(inbox, handle);
   return inbox;
 }
 
-/** For each type of effect, the inbox that gets it, or several in order. */
+/** A routing table, which maps each type of effect to the inbox that receives it, or to several inboxes in order. */
 type Routes<Effect extends { readonly type: string }> = {
   readonly [E in Effect as E['type']]: Inbox<E> | readonly Inbox<E>[];
 };
 
-/** Feeds inboxes from an outlet. The compiler checks that each effect has a route, and that its inboxes accept it. */
+/**
+ * Delivers each effect from an outlet to the inboxes that `routes` lists for its type. The compiler checks that every
+ * type of effect has a route, and that its inboxes accept it.
+ */
 export function connect<Effect extends { readonly type: string }>(
   outlet: Subject<Effect>,
   routes: NoInfer<Routes<Effect>>,
@@ -86,8 +98,9 @@ export class Mailbox<T> {
   }
 
   /**
-   * @throws what the handler throws. The mailbox then handles nothing more, because its actor is in the middle of a
-   * step.
+   * Handles an event now, or queues it if the handler is already running.
+   * @throws the handler's error. The mailbox then handles no more events, because its actor has stopped in the middle
+   * of a step
    */
   post(item: T): void {
     if (this.#isHandling) {
@@ -109,27 +122,30 @@ export class Mailbox<T> {
 /** One step of an actor, as observers see it. */
 export type ActorStep = {
   readonly actor: string;
-  /** The id of its chart. */
+  /** The id of the chart that the actor runs. */
   readonly chart: string;
-  /** The chart itself, if it is one of the user's machines. */
+  /** The chart itself if it is a user's machine, which observers cannot look up by its id. */
   readonly machine?: AnyStateMachine;
   readonly event: { readonly type: string };
-  /** In a user's protocol: whether no transition was enabled for the event. */
+  /** True if no transition was enabled for the event. Set only for the charts of a user's protocol. */
   readonly isIgnored?: boolean;
-  /** In a user's protocol: the running timers of the whole node, by their names. Later steps change this map. */
+  /** The running timers of the whole node, by name. Set only for a user's protocol. Later steps change this map. */
   readonly timers?: ReadonlyMap<string, unknown>;
-  /** The snapshot of the last step that observers saw; null for the first one. */
+  /** The actor's snapshot after the previous step that observers saw; null if there is none. */
   readonly before: unknown;
   readonly snapshot: unknown;
   readonly effects: readonly { readonly type: string }[];
 };
 
-/** An actor: it has an inbox, the current snapshot of a chart, and an outlet. The chart makes all decisions. */
+/**
+ * An actor that runs one statechart. It takes events from its inbox one at a time, steps the chart, and emits the
+ * resulting effects on its outlet. It has no logic of its own: the chart makes all decisions.
+ */
 export class ChartActor<M extends AnyStateMachine> {
   readonly name: string;
-  /** Takes events from `emit`. The actor completes the step for one event before it takes the next. */
+  /** Receives the actor's events, sent with `emit`. The actor completes one step before it begins the next. */
   readonly inbox = new Subject<EventFromLogic<M>>();
-  /** Emits the effects of each step, in the order of the chart. */
+  /** Emits the effects of each step, in the order in which the chart has produced them. */
   readonly outlet = new Subject<EmittedFrom<M>>();
   readonly #stepper: Stepper<M>;
   readonly #steps: Subject<ActorStep> | undefined;
@@ -137,7 +153,7 @@ export class ChartActor<M extends AnyStateMachine> {
   /** The latest snapshot that observers have seen. */
   #lastObservedSnapshot: SnapshotFrom<M> | null = null;
 
-  /** @param steps emits each step; costs nothing without an observer */
+  /** @param steps receives a record of each step, for tracing. No record is built while it has no subscriber */
   constructor(name: string, stepper: Stepper<M>, steps?: Subject<ActorStep>) {
     this.name = name;
     this.#stepper = stepper;
@@ -151,12 +167,12 @@ export class ChartActor<M extends AnyStateMachine> {
     return this.#snapshot;
   }
 
-  /** Continues from a snapshot. Virtual actors start in this way. */
+  /** Starts the actor from an existing snapshot instead of the chart's initial state. No entry action runs. */
   resume(snapshot: SnapshotFrom<M>): void {
     this.#snapshot = snapshot;
   }
 
-  /** Enters the first state. Subscribe to the outlet before, because this may emit effects. */
+  /** Enters the chart's initial state. Subscribe to the outlet first, because entry actions may emit effects. */
   start(input: InputFrom<M>): void {
     const { snapshot, effects } = this.#stepper.start(input);
     this.#commitStep({ type: 'started' }, snapshot, effects);
@@ -185,12 +201,12 @@ export class ChartActor<M extends AnyStateMachine> {
   }
 }
 
-/** An event for one of many virtual actors, with the fields that identify that actor. */
+/** An envelope wraps an event for `VirtualActors`. Subtypes add the fields that address one actor, such as a key. */
 export type Envelope<M extends AnyStateMachine> = { readonly event: EventFromLogic<M> };
 
-/** How virtual actors are stored. Each function gets the envelope of the current event. */
+/** The callbacks with which `VirtualActors` names and loads the actor that an envelope is addressed to. */
 export type VirtualActorStore<M extends AnyStateMachine, E extends Envelope<M>> = {
-  /** The name that observers see, such as `register "x"`. */
+  /** Returns the actor's name for traces, such as `register "x"`. */
   name(envelope: E): string;
   /** Builds the actor's snapshot from its stored data. */
   load(envelope: E): SnapshotFrom<M>;
@@ -204,17 +220,17 @@ export type VirtualEffect<M extends AnyStateMachine, E extends Envelope<M>> = {
 };
 
 /**
- * Many actors of one chart behind one inbox and one outlet, such as a register for each key. Between two events an actor
- * is only its stored data (Bernstein et al., "Orleans: Distributed Virtual Actors", 2014). A listener of the outlet
- * stores what has changed.
+ * Runs many actors of one chart behind one inbox and one outlet, such as one register for each key. Between events, an
+ * actor exists only as stored data (Bernstein et al., "Orleans: Distributed Virtual Actors", 2014). Its snapshot is
+ * rebuilt from that data for each event, and a listener of the outlet must store the changes.
  */
 export class VirtualActors<M extends AnyStateMachine, E extends Envelope<M>> {
-  /** Takes events from `emit`. One event is handled completely before the next. */
+  /** Receives the events of all actors, sent with `emit`. Each event is handled completely before the next. */
   readonly inbox = new Subject<E>();
-  /** Emits the effects of each step, in the order of the chart. */
+  /** Emits the effects of each step, in the order in which the chart has produced them. */
   readonly outlet = new Subject<VirtualEffect<M, E>>();
 
-  /** @param steps emits each step; costs nothing without an observer */
+  /** @param steps receives a record of each step, for tracing. No record is built while it has no subscriber */
   constructor(stepper: Stepper<M>, store: VirtualActorStore<M, E>, steps?: Subject<ActorStep>) {
     const chart = stepper.machine.id;
     const mailbox = new Mailbox<E>((cause) => {

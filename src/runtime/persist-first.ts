@@ -2,22 +2,22 @@ import type { Disk, DiskFailure, DiskWrite } from './ports.ts';
 
 /** The callbacks of `PersistFirst`. */
 export type PersistFirstDependencies<T> = {
-  /** The write that this item depends on is durable. */
+  /** Called with a held item once the write that it depends on is durable. */
   release(item: T): void;
-  /** A sync has ended, and the items that it released are handled. They may have opened a turn. */
+  /** Called after a disk sync has completed and its items are released. Those may have caused new work to flush. */
   onSync(): void;
-  /** The disk has failed for good, and no item is released any more. Called once, with the items that were waiting. */
+  /** Called once if the disk fails, with the items that were still held. No item is released afterwards. */
   onFailure(failure: DiskFailure, waiting: readonly T[]): void;
 };
 
 /**
- * Persist first: holds back what depends on a write until that write is durable.
+ * A queue that holds back items, such as outgoing messages, until the disk writes that they depend on are durable.
  *
- * All writes of a turn share one sync. Syncs are numbered from 1 and end in order, so a number says which writes are
- * durable. An item names the sync that it waits for.
+ * All writes of a turn (one batch of input) share one disk sync. Syncs are numbered from 1 and complete in order, so
+ * each item only names the number of the sync that it waits for.
  *
- * After a failed sync the queue writes nothing and releases nothing. The operating system may have dropped the data, and
- * would still report the next sync as a success (Rebello et al., "Can Applications Recover from fsync Failures?",
+ * After a failed sync, the queue writes nothing and releases nothing. The operating system may have dropped the data,
+ * and would still report the next sync as a success (Rebello et al., "Can Applications Recover from fsync Failures?",
  * USENIX ATC 2020).
  */
 export class PersistFirst<T> {
@@ -25,9 +25,9 @@ export class PersistFirst<T> {
   readonly #deps: PersistFirstDependencies<T>;
   #waiting: { readonly item: T; readonly sync: number }[] = [];
   #nextSync = 1;
-  /** The latest sync that has ended. */
+  /** The number of the latest disk sync that has completed. */
   #durableSync = 0;
-  /** This turn has a write. */
+  /** True if the current turn has made a write, and so must end with a disk sync. */
   #hasWritten = false;
   #isReleasing = false;
   #hasFailed = false;
@@ -37,17 +37,17 @@ export class PersistFirst<T> {
     this.#deps = deps;
   }
 
-  /** The sync that makes the writes of this turn durable. */
+  /** The number of the disk sync that will make the current turn's writes durable. */
   get nextSync(): number {
     return this.#nextSync;
   }
 
-  /** Whether nothing waits, and everything that was written is durable. */
+  /** True if no item is held, and all writes are durable. */
   get isClear(): boolean {
     return this.#waiting.length === 0 && !this.#hasWritten && this.#durableSync === this.#nextSync - 1;
   }
 
-  /** The number of items that wait. */
+  /** The number of items that are held until a disk sync completes. */
   get size(): number {
     return this.#waiting.length;
   }
@@ -60,7 +60,7 @@ export class PersistFirst<T> {
     return sync <= this.#durableSync;
   }
 
-  /** @returns the sync that makes this write durable */
+  /** Passes a write to the disk, and returns the number of the sync that will make it durable. */
   write(write: DiskWrite): number {
     if (!this.#hasFailed) {
       this.#hasWritten = true;
@@ -70,17 +70,18 @@ export class PersistFirst<T> {
   }
 
   /**
-   * Releases the item when this sync has ended: at once if it has. Items that wait for the same sync keep their order.
-   * @param sync 0 for none
+   * Holds an item until the given disk sync has completed, or releases it at once if that has already happened. Items
+   * that wait for the same sync keep their order.
+   * @param sync the number of the sync; 0 if the item depends on no write
    */
   put(item: T, sync: number): void {
     if (this.#hasFailed) return;
-    // During a release the item joins the queue, so that it cannot overtake earlier ones.
+    // While other items are being released, queue even an item that is ready, so that it cannot overtake them.
     if (this.isDurable(sync) && !this.#isReleasing) this.#deps.release(item);
     else this.#waiting.push({ item, sync });
   }
 
-  /** Makes the writes of this turn durable, and then releases what waited for them. */
+  /** Starts a disk sync for the writes of this turn. When it completes, the items that waited for it are released. */
   endTurn(): void {
     if (!this.#hasWritten || this.#hasFailed) return;
     const sync = this.#nextSync;
@@ -94,7 +95,9 @@ export class PersistFirst<T> {
     });
   }
 
-  /** Stops the queue after a failure of the disk, which another user of the disk may have found. */
+  /**
+   * Stops the queue permanently, because the disk has failed. Other components call this if they detect the failure.
+   */
   fail(failure: DiskFailure): void {
     if (this.#hasFailed) return;
     this.#hasFailed = true;

@@ -1,6 +1,6 @@
 import { fromJson } from '../../machines/json.ts';
 
-/** The active states of a machine: `paid`, or `shipping.packed` for a state within another. */
+/** Formats an XState state value as text: `paid`, or `shipping.packed` for a nested state. Commas separate regions. */
 export function stateText(value: unknown): string {
   if (typeof value !== 'object' || value === null) return String(value);
   return Object.entries(value)

@@ -4,7 +4,10 @@ import type { RestoredState } from '../../machines/raft/context.ts';
 import type { Entry, RaftEffect } from '../../machines/raft/events.ts';
 import type { Checkpoint, StateItem } from '../../machines/raft/types.ts';
 
-/** The ports of a node. `src/cli/node.ts` connects them to the operating system, the simulator to virtual time. */
+/**
+ * This file declares the ports through which a node reaches the outside world: clocks, timers, disk and network. A real
+ * node connects them to the operating system, and the simulator to simulated ones in virtual time.
+ */
 
 /** Named one-shot timers. Setting a name again replaces its timer; a cleared or replaced timer never fires. */
 export type Timers = {
@@ -12,7 +15,10 @@ export type Timers = {
   clear(name: string): void;
 };
 
-/** Like RxJS's `timer`, on a named timer: it emits once after `delayMs`. It takes one subscriber at a time. */
+/**
+ * Returns an observable that emits once after `delayMs`, like RxJS's `timer`, but runs on a node's `Timers`. It
+ * supports one subscriber at a time, because a second subscription would replace the timer of the same name.
+ */
 export function timerOf(timers: Timers, name: string, delayMs: number): Observable<void> {
   return new Observable((subscriber) => {
     let hasFired = false;
@@ -21,7 +27,7 @@ export function timerOf(timers: Timers, name: string, delayMs: number): Observab
       subscriber.next();
       subscriber.complete();
     });
-    // A subscriber may have set the name again in the meantime.
+    // Do not clear a timer that has fired, because the subscriber may since have set a new one with the same name.
     return () => {
       if (!hasFired) timers.clear(name);
     };
@@ -29,50 +35,51 @@ export function timerOf(timers: Timers, name: string, delayMs: number): Observab
 }
 
 /**
- * The names of the timers that fire when a node has not heard from the others. While it has unread input, it cannot know
- * that, so these timers wait.
+ * The names of the timers that detect silent peers: a follower's election timeout, and the leader's quorum check. A
+ * node postpones them while it has unread input, because the awaited message may be in that input.
  */
 export const FAILURE_DETECTOR_TIMERS: ReadonlySet<string> = new Set(['election', 'quorum']);
 
-/** One write. All writes between two syncs become durable together, or none of them. */
+/** A write to a node's disk. The writes between two syncs are atomic: either all of them become durable, or none. */
 export type DiskWrite =
-  /** The writes of Raft: term, vote, log entries, truncation of the log, and snapshots from the leader. */
+  /** The writes of Raft: its term and vote, log entries, log compaction, and snapshots from the leader. */
   | Extract<
       RaftEffect,
       { type: 'persist' | 'compact' | 'snapshot.stage' | 'snapshot.install' | 'snapshot.abandon' }
     >
   /**
-   * Removes the log and the state to make room for the snapshot that is being received, and stores that snapshot's checkpoint as `discardedFor`, unless an earlier discard has stored a later one.
-   * It is the last write before a restart. An unfinished checkpoint never calls back.
+   * This write deletes the log and the state, to make room for a snapshot that the node is receiving. The disk records
+   * the snapshot's checkpoint as `discardedFor`, unless it has already recorded a later one. The node must restart
+   * after this write, and a checkpoint that is in progress never calls back.
    */
   | { readonly type: 'discard' }
-  /** Changed items and counters of the conflict store. All others stay as they are. */
+  /** This write updates the given items and counters of the conflict store, and leaves all others unchanged. */
   | {
       readonly type: 'store';
       readonly changes: readonly StoreChange[];
       readonly counters: { readonly [name: string]: Json };
     };
 
-/** The id of an item and its text; null for a deleted item. */
+/** A change to one item of the conflict store: its id, and its new serialized content, or null to delete it. */
 export type StoreChange = readonly [id: string, text: string | null];
 
-/** An item of the replicated state that has changed. */
+/** A change to one item (a named value) of Raft's replicated state, which the next checkpoint writes to disk. */
 export type StateChange = {
   readonly name: string;
-  /** Undefined for a removed item. */
+  /** The item's new value; undefined if the item was removed. */
   readonly value: Json | undefined;
-  /** The previous checkpoint lacks the item, which saves the search for it. */
+  /** True if the previous checkpoint does not contain the item, so the disk need not search for an old version. */
   readonly isNew?: boolean;
-  /** `value` is the JSON text of the value. */
+  /** True if `value` is a string with the serialized JSON of the value, instead of the value itself. */
   readonly isText?: boolean;
 };
 
-/** The new value of a changed item; undefined for a removed one. */
+/** Returns the new value of a changed item, and parses it if it is held as text. Undefined for a removed item. */
 export function readChangedValue({ value, isText }: StateChange): Json | undefined {
   return isText ? (fromJson(value as string) as Json) : value;
 }
 
-/** The failure of a disk. It is final: no later write becomes durable. */
+/** Describes a failure of a node's disk. A failure is permanent: no later write becomes durable. */
 export type DiskFailure = {
   /**
    * - `full`: the device has no space left.
@@ -81,13 +88,13 @@ export type DiskFailure = {
    * - `corrupt`: a record differs from what was written.
    */
   readonly kind: 'full' | 'io' | 'sync' | 'corrupt';
-  /** What failed, where, and what to do. */
+  /** A message for the operator that says what failed, where, and what to do. */
   readonly text: string;
 };
 
 /**
- * Durable state. Writes keep their order. While one sync is running, later writes wait for the next one (group
- * commit). After the first failure the disk accepts nothing more.
+ * A node's durable storage. Writes become durable in order. While one sync is running, later writes wait for the next
+ * one (group commit). After its first failure, the disk accepts nothing more.
  */
 export type Disk = {
   write(write: DiskWrite): void;
@@ -122,47 +129,56 @@ export type Disk = {
    * @throws StorageError when its record is corrupt
    */
   readonly readItem?: ((id: string) => string | null) | undefined;
-  /** The size of the replaced records that only open readers need; infinite after a snapshot has replaced all. */
+  /**
+   * The disk space of outdated records that are kept only for open checkpoint readers, in bytes. It is infinite if a
+   * snapshot from the leader has since replaced the whole state.
+   */
   readonly pinnedBytes?: number;
 };
 
 export type ScannedItem<T = Json> = readonly [key: string, value: T | undefined];
 
 /**
- * A scan yields this while it sorts long names. It looks like a removed item, but has no place in the order. The reader
- * keeps what it has sorted, so a new scan from the same place gets further.
+ * A placeholder that a scan yields while it is still sorting items with long names, so that its caller can pause. It
+ * looks like a removed item, but its name is no position from which to resume. The reader keeps what it has sorted, so
+ * a new scan from the same position gets further.
  */
 export const STILL_SORTING: ScannedItem<never> = ['', undefined];
 
-/** A string of bytes may come as those bytes, which the next read overwrites. Undefined for a missing element. */
+/**
+ * One element of a stored list; undefined if it does not exist. A byte string may be returned as a `Uint8Array`, which
+ * is valid only until the next read overwrites it.
+ */
 export type ListElement = Json | Uint8Array | undefined;
 
-/** Reads a checkpoint. The disk keeps the checkpoint until the reader is closed. */
+/** A read-only view of one checkpoint of the replicated state. The disk keeps that checkpoint until this is closed. */
 export type SnapshotReader = {
   readonly checkpoint: Checkpoint;
-  /** The number of items. */
+  /** The number of items (named values) in the checkpoint. */
   readonly count: number;
-  /** The size of all items, with their names. */
+  /** The total size of the checkpoint's items in bytes, including their names. */
   readonly bytes: number;
   /** The value of one item; undefined if it does not exist. @throws StorageError when its record is corrupt */
   get(key: string): Json | undefined;
   /**
-   * One element of an item that is a list. In a list of strings, a long one is read without the others.
+   * Reads one element of an item whose value is a list. If the list holds only strings, a long element is read without
+   * loading the others.
    * @throws StorageError when the record is corrupt
    */
   getElement(key: string, position: number): ListElement;
   /**
-   * The items whose keys begin with `prefix`, from the key `from` on, in the order of their code units. The caller must
-   * end the iteration within its turn. A removed item whose record is still there has the value undefined, so that the
-   * caller can limit its work.
+   * Iterates over the items whose keys begin with `prefix`, starting at the key `from`, in UTF-16 code unit order. The
+   * caller must finish iterating within the current turn of the event loop. A removed item whose record is still on
+   * disk is yielded with the value undefined, so that the caller can count it as work and stop early.
    * @throws StorageError when a record is corrupt
    */
   scan(prefix: string, from: string): Iterable<ScannedItem>;
   /**
-   * Reads about `maxBytes` of items, or fewer among many removed ones, in ascending order of their keys. Keys above 1,900 bytes with
-   * the same beginning have another order, which is the same on all nodes.
+   * Reads the next chunk of the checkpoint: about `maxBytes` of items, or less if it has to skip many removed ones.
+   * Keys ascend, except that keys of more than 1,900 bytes with the same beginning are in another order, which is the
+   * same on all nodes.
    * @param after the last key of the previous chunk; null for the first chunk
-   * @returns `next`: the key at which this chunk ends; null if it is the last one
+   * @returns the items, and in `next` the key at which this chunk ends; null if it is the last chunk
    * @throws StorageError when a record is corrupt
    */
   read(
@@ -177,13 +193,15 @@ export type SnapshotReader = {
   close(): void;
 };
 
-/** The state on a node's disk at its start. */
+/** The state that a node reads from its disk when it starts. */
 export type Restored = {
-  /** The number of this incarnation: durable, and higher than all earlier ones. */
+  /** The number of this run of the node. It is higher than that of every earlier run from the same disk. */
   readonly incarnation: number;
-  /** Null if Raft has never written anything. Read the state at its checkpoint with `openSnapshot`. */
+  /**
+   * Raft's stored term, vote and log; null if there are none. `Disk.openSnapshot` reads the state at its checkpoint.
+   */
   readonly raft: RestoredState | null;
-  /** Null if the conflict store has never written anything. `items` can be iterated once. */
+  /** The conflict store's data; null if it has never written anything. `items` can be iterated only once. */
   readonly store: {
     readonly items: Iterable<readonly [id: string, text: string]>;
     readonly counters: { readonly [name: string]: Json };

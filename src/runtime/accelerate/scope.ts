@@ -1,13 +1,16 @@
 import { type AnyActorScope, type AnyStateMachine, createActor, type EmittedFrom } from 'xstate';
 
-/** A scope that executes actions directly, without inspectors. */
+/**
+ * A minimal implementation of XState's actor scope, which `machine.transition` needs, for stepping a machine without a
+ * running actor. It executes actions immediately, and has no inspectors.
+ */
 export class DirectScope {
   readonly self: AnyActorScope['self'];
   readonly system: AnyActorScope['system'];
   readonly id: string;
   readonly sessionId: string;
   readonly emit: (event: never) => void;
-  /** Emits all events of one action. */
+  /** Emits all the events that one action has produced, in a single call. */
   readonly emitAll: (events: readonly never[]) => void;
   readonly logger = () => {};
   readonly stopChild = () => {};

@@ -1,20 +1,20 @@
 /**
- * What the TypeScript sources of a chart add to its definition: the payloads of its events and effects, and the
- * docstrings of everything that has a name. XState only knows the names. For the charts of this project,
- * scripts/declarations.ts reads the sources when the documentation is generated.
+ * The documentation of a chart that exists only in its TypeScript sources: the payloads of its events and effects, and
+ * the docstrings of its fields, guards and actions. At run time, XState knows only their names. For this project's
+ * charts, scripts/declarations.ts extracts it from the sources when the documentation is generated.
  */
 export type Declarations = {
   readonly context: readonly Field[];
   readonly events: readonly Payload[];
   readonly effects: readonly Payload[];
-  /** The types of the fields above. A type comes before the types that only it uses. */
+  /** The named types that the context, events and effects refer to. Each precedes the types that only it uses. */
   readonly types: readonly NamedType[];
   /** The docstrings of guards and actions, by name; empty if there is none. */
   readonly guards: { readonly [name: string]: string };
   readonly actions: { readonly [name: string]: string };
 };
 
-/** An event or an effect. */
+/** The documentation of one type of event or effect: its docstring and its fields. */
 export type Payload = {
   readonly type: string;
   readonly description: string;
@@ -28,7 +28,7 @@ export type Field = {
   readonly description: string;
 };
 
-/** A named type: its fields, or for other types its definition in `text`. */
+/** The documentation of a named TypeScript type. An object type has `fields`; any other has its source in `text`. */
 export type NamedType = {
   readonly name: string;
   readonly description: string;

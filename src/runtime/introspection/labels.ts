@@ -1,17 +1,20 @@
 import type { AnyStateNode } from 'xstate';
 import { shortened } from '../../util/format.ts';
 
-/** Texts for the parts of a machine that have no name of their own, or one that only XState reads. */
+/**
+ * This file builds the labels that diagrams and reports show for actions, guards, events and invoked actors. Many of
+ * these have no name in the chart, or only one that XState has generated.
+ */
 
-/** A function from the config, or one that XState made, with the fields that it adds. */
+/** An action or guard as a function. If an XState helper such as `assign` has made it, its properties describe it. */
 type Made = ((...args: never) => unknown) & { readonly [field: string]: unknown };
 
-/** The longest source of a function that is shown as a whole, in characters. */
+/** The maximum length of a label that shows a function's source, in characters. A longer source is shortened. */
 const LONGEST = 40;
 
 /**
- * The text for an action: its name with its params, or what it does, such as `assign count` or `raise TICK`.
- * @param written as in the config, or as XState resolved it
+ * Returns the label of an action: its name with its params, or what it does, such as `assign count` or `raise TICK`.
+ * @param written the action as the config has it, or as XState has resolved it
  */
 export function actionText(written: unknown): string {
   if (typeof written !== 'function') return namedText(written);
@@ -47,7 +50,7 @@ export function actionText(written: unknown): string {
   }
 }
 
-/** The text for a guard: its name with its params, or its condition if that is short. */
+/** Returns the label of a guard: its name with its params, or the source of its condition if it has no name. */
 export function guardText(written: unknown): string {
   if (typeof written !== 'function') return namedText(written);
   const { guards, stateValue, name } = written as Made;
@@ -60,7 +63,10 @@ export function guardText(written: unknown): string {
   return functionText(written as Made) ?? 'inline guard';
 }
 
-/** A field of an object. For a function that returns the object, the literals in its source: `read_ok or error`. */
+/**
+ * Returns a field of an object, such as an event's `type`, for a label. If a function computes the object, this
+ * searches the function's source for string literals of that field, and joins them: `read_ok or error`.
+ */
 function fieldText(written: unknown, field: string): string | undefined {
   if (typeof written !== 'function') return typeof written === 'string' ? written : Object(written)[field];
   const source = String(written);
@@ -68,12 +74,12 @@ function fieldText(written: unknown, field: string): string | undefined {
     const start = source.slice(0, match.index);
     return { text: match[2], depth: start.split('{').length - start.split('}').length };
   });
-  // A deeper one belongs to a nested object.
+  // Keep only the matches with the fewest enclosing braces, because the others belong to nested objects.
   const outermost = found.filter(({ depth }) => found.every((other) => other.depth >= depth));
   return [...new Set(outermost.map(({ text }) => text))].join(' or ') || undefined;
 }
 
-/** The name of an action or guard, followed by its params. */
+/** Returns the label of a named action or guard: its name, followed by its params if they are constant. */
 function namedText(written: unknown): string {
   if (typeof written === 'string') return written;
   const { type, params } = written as { readonly type: string; readonly params?: unknown };
@@ -84,17 +90,21 @@ function namedText(written: unknown): string {
     .replaceAll('"', "'")})`;
 }
 
-/** The name of an action or guard without its params. */
+/** Removes the params from the label of an action or guard, which leaves its name. */
 export function baseName(text: string): string {
   return text.replace(/(?<=.)\(.*$/s, '');
 }
 
-/** The names that JavaScript gives to a function after the field of the config that it stands in. */
+/**
+ * The function names that say nothing about a function. JavaScript names an inline function after the property that
+ * holds it, so an anonymous guard is called `guard`.
+ */
 const FIELDS = new Set(['', 'actions', 'entry', 'exit', 'guard', 'src']);
 
 /**
- * The name of a function, or the start of its source if that is one expression. Tools that transform modules write
- * imported names and quotes differently, so the text is the same whichever tool has loaded the module.
+ * Returns the label of a function: its name or, for an anonymous function with a single expression, the start of its
+ * source. Returns null for any other function. The source is normalized, because module loaders rewrite imported names
+ * and quotes in different ways, and the label must not depend on the loader.
  */
 function functionText(made: Made): string | null {
   if (!FIELDS.has(made.name)) return made.name;
@@ -114,7 +124,7 @@ function functionText(made: Made): string | null {
 
 type Invoke = { readonly src?: unknown; readonly id?: string | undefined; readonly input?: unknown };
 
-/** The text for an invoked `rpc`, such as `rpc read to lin-kv`; null for other actors. */
+/** Returns the label of an invoked `rpc` actor, such as `rpc read to lin-kv`; null for any other actor. */
 export function callText({ src, input }: Invoke): string | null {
   if (src !== 'rpc' && Object(src).id !== 'rpc') return null;
   const type = fieldText(Object(input).body ?? input, 'type');
@@ -122,7 +132,9 @@ export function callText({ src, input }: Invoke): string | null {
   return `rpc${type ? ` ${type}` : ''}${dest ? ` to ${dest}` : ''}`;
 }
 
-/** The text for an invoked actor: its name in `setup`, or that of the function or machine in the config. */
+/**
+ * Returns the label of an invoked actor: its name in `setup`, or else its id or the name of its machine or function.
+ */
 export function invokedText({ src, id, input }: Invoke): string {
   const call = callText({ src, input });
   if (call !== null) return call;
@@ -133,19 +145,19 @@ export function invokedText({ src, id, input }: Invoke): string {
 }
 
 /**
- * The text for an event of a transition: `after 5 s`, `done`, `error`, or the type of the event. The events of one state
- * have different texts, because coverage is counted by them.
- * @param type empty for an eventless transition
+ * Returns the label of a transition's event: `after 5 s`, `done`, `error`, or the type of the event. Different events
+ * of one state always get different labels, because test coverage is counted by label.
+ * @param type the type of the event; empty for an eventless transition
  */
 export function eventText(node: AnyStateNode, type: string): string {
   const text = describeEvent(node, type);
   if (text === type) return text;
-  // The id of one invocation may be the name of another's actor.
+  // Number the events that would share a label. That happens if one invocation's id is the name of another's actor.
   const alike = [...node.transitions.keys()].filter(
     (other) => other !== text && describeEvent(node, other) === text,
   );
   if (alike.length > 1) return `${text} (${alike.indexOf(type) + 1})`;
-  // A state may have both `onDone` and an event of the type `done`.
+  // Put parentheses around a label that equals an event type. A state may have both `onDone` and an event `done`.
   return node.transitions.has(text) ? `(${text})` : text;
 }
 
@@ -164,7 +176,10 @@ function describeEvent(node: AnyStateNode, type: string): string {
   return `${invoked === undefined ? owner : invocationText(node, index)} ${outcome}`;
 }
 
-/** Invocations of the same actor in one state are told apart by their ids, or else by their numbers. */
+/**
+ * Returns the label of one invocation of a state. If the state invokes the same actor several times, the label is the
+ * invocation's id, or else includes its position.
+ */
 function invocationText(node: AnyStateNode, index: number): string {
   const invocations = [node.config.invoke ?? []].flat();
   const texts = invocations.map(invokedText);
@@ -186,7 +201,7 @@ const UNITS = [
   ['s', 1000],
 ] as const;
 
-/** A duration in its largest unit that needs at most one decimal: `250 ms`, `1.5 s`, `90 s`, `2 min`, `14 days`. */
+/** Formats a duration in the largest unit that needs at most one decimal: `250 ms`, `1.5 s`, `90 s`, `14 days`. */
 export function durationText(ms: number): string {
   if (ms > DAY_MS && ms % DAY_MS === 0) return `${ms / DAY_MS} days`;
   const [unit, size] = UNITS.find(([, one]) => ms >= one && (ms * 10) % one === 0) ?? ['ms', 1];

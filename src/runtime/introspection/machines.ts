@@ -1,13 +1,13 @@
 import type { AnyStateMachine, AnyStateNode } from 'xstate';
 import { UsageError } from '../../util/usage.ts';
 
-/** A machine that a module exports, and its id; for one without an id, the name of the export. */
+/** A machine that a module exports. `name` is the machine's id or, if it has none, the name of the export. */
 export type Exported = { readonly name: string; readonly machine: AnyStateMachine };
 
 /**
- * The machines among the exports of a module, and among the items or fields of exported lists and objects. An exported
- * actor counts as its machine.
- * @param file the name for a default export
+ * Finds the machines that a module exports, directly or inside an exported array or object. An exported actor counts as
+ * its machine.
+ * @param file the name to use for a default export
  */
 export function machinesIn(exports: Readonly<Record<string, unknown>>, file: string): readonly Exported[] {
   const values = Object.entries(exports).map(([name, value]) => ({
@@ -30,7 +30,7 @@ export function machinesIn(exports: Readonly<Record<string, unknown>>, file: str
   return [...found].map(([machine, name]) => ({ name, machine }));
 }
 
-/** These machines, and all that they name in `setup`, in `invoke` or in a `spawnChild` action, at any depth. */
+/** Returns these machines and their child machines at any depth: those in `setup`, `invoke` or `spawnChild`. */
 export function withChildMachines(parents: readonly Exported[]): readonly Exported[] {
   const found = new Map(parents.map(({ name, machine }) => [machine, name]));
   function add(name: string, logic: unknown): void {
@@ -43,7 +43,7 @@ export function withChildMachines(parents: readonly Exported[]): readonly Export
     for (const { id, src } of uses.map(Object)) add(typeof id === 'string' ? id : 'child', src);
     for (const state of Object.values(states)) visit(state);
   }
-  // The loop also reaches the machines that it adds.
+  // A Map's iterator also visits the entries that are added during the loop, so this finds children of children.
   for (const { implementations, root } of found.keys()) {
     for (const [name, logic] of Object.entries(implementations.actors)) add(name, logic);
     visit(root);
@@ -52,8 +52,9 @@ export function withChildMachines(parents: readonly Exported[]): readonly Export
 }
 
 /**
- * @param name what the error calls the value
- * @throws UsageError when a value is or runs a machine of another major version of XState
+ * Checks that a value is not a machine, or an actor of a machine, from XState 4 or 6.
+ * @param name the name of the value in the error message
+ * @throws UsageError if it is
  */
 export function checkXStateVersion(value: unknown, name: string): void {
   if (typeof value !== 'object' || value === null) return;
@@ -78,7 +79,10 @@ export function isNamed({ id }: AnyStateMachine): boolean {
   return id !== '(machine)';
 }
 
-/** The machine that a value is or runs. Every copy of XState has its own classes, so this looks at fields only. */
+/**
+ * Returns the value if it is a machine, its machine if it is an actor, and otherwise null. This checks fields instead
+ * of using `instanceof`, because the value may come from another installed copy of XState.
+ */
 function machineOf(value: unknown): AnyStateMachine | null {
   if (typeof value !== 'object' || value === null) return null;
   if ('__xstatenode' in value && 'implementations' in value) return value as unknown as AnyStateMachine;

@@ -3,25 +3,27 @@ import { type Declarations, NOTHING_DECLARED } from './declarations.ts';
 import { actionText, baseName, callText, eventText, guardText, invokedText } from './labels.ts';
 import { checkXStateVersion } from './machines.ts';
 
-/** A chart as plain data, from which all drawings and pages are generated. */
+/**
+ * This file converts a machine into a `ChartModel`: plain data from which all diagrams and chart pages are generated.
+ */
 
-/** A machine, and what its drawings and pages say about it. */
+/** A machine to be documented, with the title and the other texts for its diagrams and its page. */
 export type Subject = {
   readonly machine: AnyStateMachine;
-  /** The name of its files. Default: the machine's id. */
+  /** The base name of the generated files. Default: the machine's id. */
   readonly name?: string;
-  /** Default: the name. */
+  /** The title of the chart's page. Default: `name`. */
   readonly title?: string;
-  /** Default: the machine's description. */
+  /** A description of what the chart is for. Default: the machine's description. */
   readonly purpose?: string;
-  /** The works that it implements, each with its section and a short summary. */
+  /** The publications that the chart implements, each with its section and a short summary. */
   readonly sources?: readonly string[];
   readonly overview?: OverviewWords;
-  /** What only the TypeScript types say. */
+  /** The payloads and docstrings that were extracted from the chart's TypeScript sources. */
   readonly declared?: Declarations;
 };
 
-/** Texts for a chart's overview, which replace the names in the chart. */
+/** The plain-language labels that a chart's overview diagram shows instead of the identifiers in the chart. */
 export type OverviewWords = {
   /** The descriptions of states, by path. */
   readonly states: { readonly [path: string]: string };
@@ -33,7 +35,7 @@ export type OverviewWords = {
 };
 
 export type ChartModel = Required<Omit<Subject, 'machine' | 'overview'>> & {
-  /** Null when the overview uses the names in the chart. */
+  /** The labels for the overview diagram; null if it shows the identifiers in the chart. */
   readonly overview: OverviewWords | null;
   /**
    * Whether this is an overview (`overview.ts`), which only contains transitions that change the state. It is drawn
@@ -44,12 +46,12 @@ export type ChartModel = Required<Omit<Subject, 'machine' | 'overview'>> & {
   readonly root: StateModel;
   /** All states except the root. Outer states come before their inner states. */
   readonly states: readonly StateModel[];
-  /** All handled events that a caller sends, in the order in which they first appear in the chart. */
+  /** The event types that the chart handles, without the wildcard and XState's own, in order of first appearance. */
   readonly events: readonly string[];
-  /** The names in the chart's `setup`, in its order, and then the texts of those that it does not name. */
+  /** The names of the guards in the chart's `setup`, in that order, followed by the labels of all other guards. */
   readonly guards: readonly string[];
   readonly actions: readonly ActionModel[];
-  /** The milliseconds of each named delay that is a constant. */
+  /** The duration of each named delay in milliseconds. Delays that a function computes are omitted. */
   readonly delaysMs: ReadonlyMap<string, number>;
   /** The config of the chart, without functions. */
   readonly definition: unknown;
@@ -57,7 +59,7 @@ export type ChartModel = Required<Omit<Subject, 'machine' | 'overview'>> & {
 
 export type ActionModel = { readonly name: string; readonly kind: ActionKind };
 
-/** An action may have no implementation, because a program adds it later with `machine.provide`. */
+/** What an action does. It may have no implementation here, if a program adds one later with `machine.provide`. */
 export type ActionKind = 'updates the context' | 'emits effects' | 'is not implemented here';
 
 export type StateModel = {
@@ -67,7 +69,7 @@ export type StateModel = {
   readonly path: string;
   readonly key: string;
   readonly type: 'atomic' | 'compound' | 'parallel' | 'final' | 'history';
-  /** Whether it is active together with the states beside it. */
+  /** Whether the state is a region of a parallel state, and so is active together with its siblings. */
   readonly isRegion: boolean;
   /** For a history state, whether it also restores the states inside the last active one. */
   readonly isDeep: boolean;
@@ -87,9 +89,9 @@ export type StateModel = {
 };
 
 export type TransitionModel = {
-  /** The type of the event, also if XState made it; null for an eventless transition. */
+  /** The type of the triggering event, which may be one of XState's own; null for an eventless transition. */
   readonly event: string | null;
-  /** The event as people call it: `after 5 s`, `done`, `always`, or its type. */
+  /** The event's label in diagrams: `after 5 s`, `done`, `always`, or its type. */
   readonly label: string;
   /** The index among the state's transitions for the event. The first one whose guard holds is taken. */
   readonly index: number;
@@ -97,14 +99,14 @@ export type TransitionModel = {
   /** The paths of the target states; empty when the transition does not change the state. */
   readonly targets: readonly string[];
   readonly targetIds: readonly string[];
-  /** Whether it has `reenter: true`, so that it leaves its own state, and restarts that state's timers and actors. */
+  /** Whether the transition has `reenter: true`: it exits and re-enters its source, restarting timers and actors. */
   readonly reenters: boolean;
   readonly actions: readonly string[];
-  /** Empty when the chart has no description for it. */
+  /** The transition's description in the chart; empty if it has none. */
   readonly description: string;
-  /** In an overview, the text that replaces the event and the guard. */
+  /** The label that an overview diagram shows instead of the event and the guard. */
   readonly words?: string | undefined;
-  /** In a compact drawing, the part of the target's path that no arrow shows. */
+  /** In a compact diagram, the arrow may end at an ancestor of the target. This is the rest of the target's path. */
   readonly leadsTo?: string | undefined;
 };
 
@@ -153,7 +155,7 @@ function stateOf(node: AnyStateNode): StateModel {
     invoked: listOf(node.config.invoke).map(invokedText),
     initial: first === undefined ? null : pathOf(first),
     initialId: first === undefined ? null : idOf(first),
-    // XState adds actions for delayed transitions to `node.entry` and `node.exit`.
+    // Read the actions from the config, because XState adds its own for `after` to `node.entry` and `node.exit`.
     entry: listOf(node.config.entry).map(actionText),
     exit: listOf(node.config.exit).map(actionText),
     transitions: [
@@ -189,7 +191,7 @@ function transitionOf(
   };
 }
 
-/** Where a history state leads while there is no history, if its config says so. */
+/** Returns the default transition of a history state, which applies until it has a history; empty if it has none. */
 function historyDefaultOf(node: AnyStateNode): TransitionModel[] {
   const { target } = node.config as { readonly target?: string };
   if (node.type !== 'history' || target === undefined) return [];
@@ -221,7 +223,7 @@ function idOf(node: AnyStateNode): string {
   return [node.machine.id, ...node.path].join('.');
 }
 
-/** A field of a config, which may be missing, one value or a list. */
+/** Normalizes a config field that may be missing, a single value or an array, to an array. */
 function listOf<T>(written: T | readonly T[] | undefined): readonly T[] {
   return written === undefined ? [] : ([written].flat() as T[]);
 }
@@ -248,13 +250,13 @@ function implementationsOf(machine: AnyStateMachine): Pick<ChartModel, 'guards' 
 }
 
 function kindOf(action: unknown): ActionKind {
-  // `assign count` is the text for an action in a definition that was made from another machine.
+  // If this machine was created from the result of `definitionOf`, its actions are labels such as `assign count`.
   if (typeof action === 'string' && /^assign\b/.test(action)) return 'updates the context';
   if (typeof action !== 'function') return 'is not implemented here';
   return 'type' in action && action.type === 'xstate.assign' ? 'updates the context' : 'emits effects';
 }
 
-/** The config as JSON data, in which functions and actors are replaced by their texts. */
+/** Returns a machine's config as JSON data, in which actions, guards and actors are replaced by their labels. */
 export function definitionOf({ config }: Pick<AnyStateMachine, 'config'>): unknown {
   // Leaves out the fields that are only for types, and puts the most important ones first.
   const { schemas: _, types: __, id, description, context, ...rest } = config as Fields;
@@ -263,7 +265,11 @@ export function definitionOf({ config }: Pick<AnyStateMachine, 'config'>): unkno
 
 type Fields = { readonly [name: string]: unknown };
 
-/** @param field the name of the field that contains the value */
+/**
+ * Converts a part of a config to JSON data. Returns undefined for a part that has no JSON form, such as a class
+ * instance.
+ * @param field the name of the field that contains the value
+ */
 function plain(value: unknown, field: string): unknown {
   if (typeof value === 'function') {
     if (field === 'guard') return guardText(value);
@@ -278,7 +284,7 @@ function plain(value: unknown, field: string): unknown {
   const call = field === 'invoke' ? callText(value) : null;
   return Object.fromEntries(
     Object.entries(call === null ? value : { ...value, src: call }).flatMap(([name, inner]) => {
-      // Without a transition, the state ignores the event, although an outer state may handle it.
+      // Keep `on: { EVENT: undefined }` as an empty transition, because it stops outer states from handling the event.
       const copy = field === 'on' && inner === undefined ? {} : plain(inner, name);
       return copy === undefined ? [] : [[name, copy]];
     }),

@@ -3,19 +3,19 @@ import type { AnyStateMachine, AnyStateNode } from 'xstate';
 import { isNamed, listStates, withChildMachines } from './machines.ts';
 
 /**
- * Finds misspelt names in a chart. XState skips an action that has no implementation, fires a timer with an unknown
- * delay at once, and ignores a field that it does not know.
+ * This file finds misspelt names in a chart, which XState itself does not report in time: it skips an action that has
+ * no implementation, fires a timer with an unknown delay at once, and ignores a field that it does not know.
  */
 
-/** The tables of `setup`. */
+/** The kinds of named implementations that XState's `setup` takes. */
 export type ImplementationKind = 'actions' | 'guards' | 'actors' | 'delays';
 
-/** A name that XState cannot resolve, in the two parts of a `UsageError`. */
+/** The report of a name that XState cannot resolve: the problem and its remedy, as a `UsageError` takes them. */
 export type UnknownName = { readonly message: string; readonly hint: string };
 
 type Reference = readonly [kind: ImplementationKind, name: string];
 
-/** The fields of XState 5's configs. `setup` adds `schemas`. */
+/** The fields that XState 5 knows in each part of a machine's config. `schemas` is added by `setup`. */
 const STATE_FIELDS = [
   ...['id', 'type', 'initial', 'states', 'history', 'target', 'route', 'output', 'order'],
   ...['on', 'after', 'always', 'onDone', 'entry', 'exit', 'invoke', 'meta', 'tags', 'description'],
@@ -32,7 +32,10 @@ export function findUnknownNames(machines: readonly AnyStateMachine[]): UnknownN
   return [...new Map(found.map((one) => [one.message, one])).values()];
 }
 
-/** Describes a name that a machine does not implement. The message completes a sentence about what uses the name. */
+/**
+ * Builds the report for an action, guard, actor or delay that has no implementation. The message has no subject
+ * (`names the action …`), so the caller must prepend the place that uses the name.
+ */
 export function describeUnimplemented(
   { implementations }: AnyStateMachine,
   ...[kind, name]: Reference
@@ -69,7 +72,10 @@ function findUnimplemented(machine: AnyStateMachine): UnknownName[] {
   );
 }
 
-/** XState has turned each `after` of the state into an entry action, and `onDone` and the like into transitions. */
+/**
+ * Lists the names of the actions, guards, actors and delays that a state uses. `after` and `onDone` need no case of
+ * their own, because XState has already turned them into entry actions and transitions.
+ */
 function listReferences(state: AnyStateNode): Reference[] {
   const transitions = [...state.transitions.values(), state.always ?? []].flat();
   const actions = [
