@@ -6,7 +6,7 @@ import type { Disk } from '../runtime/ports.ts';
 import { parseWithSchema } from '../wire/messages.ts';
 import { type Fields, isCount, isFields } from '../wire/values.ts';
 
-/** A hundred years in either direction. */
+/** The largest clock offset that `inject` accepts: a hundred years, in either direction. */
 const MAX_OFFSET_MS = 100 * 365 * 24 * 60 * 60 * 1000;
 const MAX_DELAY_MS = 60_000;
 
@@ -24,8 +24,9 @@ const INJECT_SCHEMA = v.object({
 type SendReply = (src: string, dest: string, body: { readonly [name: string]: Json }) => void;
 
 /**
- * Handles `inject` requests (`--allow-faults`): removes them from the input before the node sees them, and replies to
- * them. They belong to no workload. The reply has no `msg_id`, because it comes from the host and not from the node.
+ * Handles the `inject` requests of `--allow-faults`, with which a test shifts a node's clock or slows its disk. It
+ * removes them from the input before the node sees them, so they work with every workload. Its replies have no
+ * `msg_id`, because they bypass the node, which numbers replies.
  */
 export class FaultHandler {
   readonly #initialOffsetMs: number;
@@ -69,10 +70,10 @@ export class FaultHandler {
 type SyncCallback = Parameters<Disk['sync']>[0];
 
 /**
- * Delays each sync of a disk, for experiments. As on a drive, syncs run one after the other, and the next sync covers
- * all writes that were made in the meantime.
+ * Wraps a disk so that each sync takes longer, to imitate a slow drive. As on a drive, syncs run one after the other,
+ * and the next sync covers all writes that were made in the meantime.
  *
- * @param delayMs called at every sync; 0 means no delay
+ * @param delayMs returns the current delay; it is called at every sync, and 0 means no delay
  * @param setTimer calls `fire` after `ms` milliseconds; at most one timer is pending at a time
  */
 export function withSyncDelay(

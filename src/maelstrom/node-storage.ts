@@ -5,7 +5,7 @@ import type { NodeOptions } from '../replica/replica.ts';
 import { messageOf } from '../util/format.ts';
 import { isUsageError, UsageError } from '../util/usage.ts';
 
-/** In `--data-dir`, this stands for the name that `init` gives the node. */
+/** The placeholder in `--data-dir` that is replaced by the node's name, which arrives in the `init` message. */
 const NODE_PLACEHOLDER = '{node}';
 const NEW_DIRECTORY_ADVICE = `give each test a new directory, as in --data-dir "$(mktemp -d)/${NODE_PLACEHOLDER}"`;
 
@@ -43,7 +43,7 @@ function openAfterInit(template: string, kind: DataKind, log: Logger): Maelstrom
   async function open(...[nodeId, nodeIds, opened, isFirstStart]: Parameters<NodeOptions['open']>) {
     const path = resolve(template.replaceAll(NODE_PLACEHOLDER, () => toFileName(nodeId)));
     try {
-      // An earlier `init` has opened a directory if it was refused.
+      // Close the directory that an earlier `init` has opened. There is one if the node refused that `init`.
       await storage?.close();
       storage = null;
       storage = await directoryStorage(path, kind, log.warn);
@@ -71,7 +71,7 @@ function openUnlessStale(
   });
 }
 
-/** Escapes a node's name, so that it is one part of a path, and differs from that of every other node. */
+/** Converts a node's name into a safe directory name, by escaping special characters. Distinct names stay distinct. */
 function toFileName(nodeId: string): string {
   return nodeId.replace(/^\.|[^\w.-]/g, (unit) => `%${unit.charCodeAt(0).toString(16).padStart(4, '0')}`);
 }

@@ -10,7 +10,7 @@ export class NodeTracer {
   readonly #tracesMessages: boolean;
   #nodeName = NAMELESS;
 
-  /** @param messages whether messages are traced, too; false if the process that carries them already does that */
+  /** @param messages whether to trace messages as well as steps; false if the process that routes them traces them */
   constructor(tracer: Tracer, { messages }: { readonly messages: boolean }) {
     this.#tracer = tracer;
     this.#tracesMessages = messages;

@@ -22,28 +22,31 @@ import type { Notice } from '../wire/notice.ts';
 
 const ioStepper = createStepper(maelstromIoMachine);
 
-/** The caller supplies the core, so that a node that runs a user's protocol does not load Raft. */
+/**
+ * The options of a `Node`. The caller must supply `createCore`, so that `Node` itself imports no store, and a node that
+ * runs a user's protocol does not load Raft.
+ */
 type NodeOptionsWithCore = NodeOptions & { readonly createCore: NonNullable<NodeOptions['createCore']> };
 
 type InitReceived = Extract<MaelstromEvent, { type: 'init.received' }>;
 
 /**
- * One node. It starts with the `io` actor, which speaks the Maelstrom protocol. `init` gives the node its name, and
- * the node creates its replica.
+ * A Maelstrom node. At first it runs only the `io` actor, which speaks the Maelstrom protocol. When the `init` message
+ * gives the node its name, it opens its storage and creates its replica.
  *
- * Time is divided into turns: the node handles all messages that have arrived together, and `endTurn` then sends the
- * results.
+ * The node works in turns: it handles all messages that have arrived together, and `endTurn` then sends the results.
  */
 export class Node {
   readonly #streams = new NodeStreams();
-  // Streams for observers. They complete when the node exits, after its last message.
-  /** Every step of every chart actor. */
+  // Traces, logs and the simulator observe the node through the following streams. They complete when the node exits,
+  // after its last message.
+  /** Emits a record of every step of every chart actor in this node. */
   readonly steps: Observable<ActorStep> = this.#streams.steps.asObservable();
   /** Emits whenever this node learns of a new leader. */
   readonly leaderChanges: Observable<LeaderChange> = this.#streams.leaderChanges.asObservable();
-  /** The entries of the log that this node has applied, in order. */
+  /** Emits the Raft log entries that this node has applied, in order. */
   readonly applied: Observable<AppliedEvent> = this.#streams.applied.asObservable();
-  /** Messages for the operator, which the host logs. */
+  /** Emits warnings and other messages for the operator, which the host process logs. */
   readonly notices: Observable<Notice> = this.#streams.notices.asObservable();
   /** Emits once, if the disk fails. The node then refuses all requests. */
   readonly failures: Observable<DiskFailure> = this.#streams.failures.asObservable();
@@ -69,12 +72,12 @@ export class Node {
     this.#ioActor.start({ workload: options.workload });
   }
 
-  /** The core that serves the workload. Null before `init`. */
+  /** The component that handles requests and peer messages: a store's `Member`, or a protocol. Null before `init`. */
   get core(): NodeCore | null {
     return this.#core;
   }
 
-  /** The replica of the workload. Null before `init`. */
+  /** The replica that holds this node's data. Null before `init`. */
   get replica(): Replica | null {
     return this.#core?.replica ?? null;
   }
@@ -90,8 +93,8 @@ export class Node {
   }
 
   /**
-   * Whether each message should be a turn of its own. In a cluster of one, larger turns only save syncs, so this
-   * holds for a node without a data directory.
+   * Whether the host should end the turn after every message, instead of batching messages. This is true before `init`,
+   * and in a single-node cluster without a data directory. With one node, batching would only save disk syncs.
    */
   get isAlone(): boolean {
     if (this.replica === null) return true;
@@ -109,7 +112,8 @@ export class Node {
     const { client, msgId, nodeId, nodeIds, envelopeId } = event;
     const deferredEvents: MaelstromEvent[] = [];
     this.#deferredEvents = deferredEvents;
-    // A restart comes after the first `init` of each node and its reply, so its message has a later id.
+    // Maelstrom numbers all messages of a test, which begins with one `init` and one reply for each node. An `init`
+    // with a higher id therefore comes from a restart within the test.
     const isFirstStart = envelopeId !== undefined && envelopeId < 2 * nodeIds.length;
     const opened: Parameters<NodeOptions['open']>[2] = (result) => {
       this.#deferredEvents = null;
@@ -117,7 +121,8 @@ export class Node {
         this.#storage = result;
         emit(this.#ioActor.inbox, event);
       } else if ('refusal' in result) {
-        // The data directory belongs to another node. This one waits for an `init` with the right name.
+        // The data directory was refused, for example because it belongs to another node. Reply with an error, and wait
+        // for another `init`.
         emit(this.#ioActor.inbox, {
           type: 'init.malformed',
           dest: nodeId,

@@ -11,7 +11,10 @@ import uniqueIds from '../../examples/protocols/unique-ids.ts';
 import type { LessonWorkload } from '../../machines/workloads.ts';
 import type { ProtocolDefinition } from './protocol/definition.ts';
 
-/** The protocols that `--workload` runs. The build bundles them, so that they need no compiler. */
+/**
+ * The built-in protocol for each of Maelstrom's workloads that the key-value stores do not serve. `--workload` selects
+ * one. The build bundles them, so that a node needs no TypeScript compiler to run them.
+ */
 export const SOLUTIONS: { readonly [W in LessonWorkload]: ProtocolDefinition } = {
   broadcast,
   echo,
