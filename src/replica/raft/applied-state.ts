@@ -12,15 +12,21 @@ import { BLOCKED } from './apply-queue.ts';
 import type { ReplicatedState } from './replicated-state.ts';
 import { estimateSize } from './state-items.ts';
 
-/** When a checkpoint is loaded, this much of it is verified up front. The rest is verified in the background. */
+/** How much of a checkpoint a node verifies before it uses it: up to 4 MiB. A background scrub verifies the rest. */
 const EAGER_VERIFICATION = { chunks: 32, chunkBytes: 128 * 1024 } as const;
 
-/** While a snapshot is read, memory holds the key of each replaced record, and about this many additional bytes. */
+/**
+ * The estimated memory in bytes, apart from the key, for each record that an open snapshot keeps from being removed.
+ * The leader must remember every record that a later checkpoint replaces until the transfer ends.
+ */
 const PINNED_RECORD_BYTES = 100;
 
 /** The callbacks that `AppliedState` needs from its replica. */
 type AppliedStateDependencies = {
-  /** The memory that an open snapshot may pin before its transfer restarts with the latest one. Default: unlimited. */
+  /**
+   * The limit on the memory that tracks outdated records for one snapshot transfer. Above it, the transfer restarts
+   * with the latest checkpoint. Default: unlimited.
+   */
   readonly maxPinnedBytes?: number;
   /** Called when the checkpoint at `index` has become durable, with the size of its state. */
   onCheckpoint(index: number, stateBytes: number): void;
@@ -40,7 +46,10 @@ export type SnapshotProgress = {
 type AppliedEntries = {
   readonly entries: Entry[];
   readonly results: Result[];
-  /** The part of the cost that does not count towards the next checkpoint: see `StateMachine.takeNotificationCost`. */
+  /**
+   * The work spent on notifying subscribers of these entries. A restart does not repeat it, so it does not count
+   * towards the next checkpoint (see `StateMachine.takeNotificationCost`).
+   */
   notificationCost: number;
 };
 type SnapshotChunk = Pick<SnapshotRequest, 'after' | 'items' | 'next'>;
@@ -53,14 +62,17 @@ const EMPTY_CHUNK = { after: '', items: [], next: '' } as const;
  */
 const MAX_EMPTY_CHUNKS = 25;
 /**
- * Each chunk takes a round trip and a sync, in which busy clients write about one message. So that the transfer catches
- * up, a state above `stateBytes` is sent in chunks of up to `messages` messages. No message is added beyond `items` items.
+ * The limits for enlarged snapshot chunks. If the state is larger than `stateBytes`, one chunk may be as large as
+ * `messages` normal messages, but it stops growing once it has `items` items.
+ *
+ * Each chunk takes a round trip and a disk sync. Busy clients write about one message of new data in that time, so with
+ * chunks of one message the follower would never catch up.
  */
 const LARGE_CHUNK = { stateBytes: 1024 * 1024, messages: 4, items: 1000 } as const;
 
 /**
- * Manages checkpoints of the replicated state: writes them, restores from them, and reads them in chunks to send to
- * followers as snapshots.
+ * Manages the replicated state and its checkpoints. It applies committed entries, writes checkpoints, restores the
+ * state from them, and reads them in chunks to send to followers as snapshots.
  */
 export class AppliedState {
   readonly state: ReplicatedState;
@@ -107,8 +119,8 @@ export class AppliedState {
   }
 
   /**
-   * Applies committed entries. `takeApplied` returns their results.
-   * @param mayApply called before each entry, until it returns true
+   * Applies committed entries in order. `takeApplied` returns their results.
+   * @param mayApply asked before each entry. While it returns false, the entry waits and the question is repeated
    */
   *apply(firstIndex: number, entries: readonly Entry[], mayApply?: (entry: Entry) => boolean): Sliced {
     // Skip entries that are already part of a snapshot that was installed while they were waiting.
@@ -177,7 +189,8 @@ export class AppliedState {
 
   #limitPinnedMemory(changes: readonly StateChange[]): void {
     for (const [follower, openReader] of this.#readersByFollower) {
-      // The limit is checked one checkpoint late, so that a single large checkpoint does not end a transfer.
+      // End a transfer whose outdated records take too much memory. The check comes before this checkpoint's changes
+      // are added, so that a single large checkpoint does not end a transfer.
       if (openReader.pinnedBytes > (this.#deps.maxPinnedBytes ?? Number.POSITIVE_INFINITY))
         this.endTransfer(follower);
       for (const { name, isNew } of changes)
@@ -185,7 +198,9 @@ export class AppliedState {
     }
   }
 
-  /** Replaces the evicted entries among these with those on the disk. Returns null if the disk has failed. */
+  /**
+   * Returns these log entries, and reads from disk those that were evicted from memory. Null if a record is corrupt.
+   */
   loadEntries(firstIndex: number, entries: readonly Entry[]): readonly Entry[] | null {
     return this.#catchCorruption(() => loadEntries(this.#disk, firstIndex, entries));
   }
@@ -295,8 +310,8 @@ export class AppliedState {
   }
 
   /**
-   * Closes the readers of all but the latest checkpoint. Raft then sends that one instead.
-   * @returns the followers that were receiving the others
+   * Ends the snapshot transfers of all checkpoints before `latestIndex`. Raft then sends the latest one instead.
+   * @returns the followers whose transfers were ended
    */
   endOutdatedTransfers(latestIndex: number): string[] {
     const followers = [...this.#readersByFollower].flatMap(([follower, { reader }]) =>
@@ -324,7 +339,11 @@ export class AppliedState {
   }
 }
 
-/** Replaces placeholders by the entries on the disk. @throws StorageError when a record is corrupt */
+/**
+ * Returns these log entries with their content. An entry that was evicted from memory is only a placeholder, and is
+ * read from the disk.
+ * @throws StorageError when a record is corrupt
+ */
 export function loadEntries(disk: Disk, firstIndex: number, entries: readonly Entry[]): readonly Entry[] {
   return entries.map((entry, offset) => {
     if (!isEvicted(entry)) return entry;
@@ -346,7 +365,7 @@ function readChunk(
   let chunk = reader.read(after, messageBytes);
   for (let part = 1; part < parts; part += 1) {
     if (chunk.next === null || chunk.items.length >= LARGE_CHUNK.items) break;
-    // Only a part with a single item can be larger than a message. It is sent in a chunk of its own.
+    // Send an oversized item in a chunk of its own. A read exceeds the message size only if it returns a single item.
     if (chunk.items.length === 1) break;
     const { items, next } = reader.read(chunk.next, messageBytes);
     if (items.length === 1) break;

@@ -16,11 +16,16 @@ import type { RequestsEvent } from './requests.ts';
 
 /** How long to wait before the next attempt at a checkpoint for which the disk has no space. */
 const CHECKPOINT_RETRY_MS = 50;
-/** Work of this cost, as in a small transaction, counts as one entry towards the next checkpoint. */
+/**
+ * The amount of work (see `Sliced`) that counts as one log entry when deciding whether a checkpoint is due. It is about
+ * the cost of a small transaction. So costly entries bring the next checkpoint closer, which keeps a restart short.
+ */
 const COST_PER_ENTRY = 3;
 /**
- * However large the state is, a checkpoint begins when the log since the last one, or the pages that it has changed,
- * reach one of these limits. The log has a lower share of the heap, because its changes take many times as much memory.
+ * The limits on the changes that no checkpoint contains yet. A checkpoint begins when the log since the last one, or
+ * the size of the pages of keys that it has changed, reaches `bytes`, a share of the free disk space, or a share of the
+ * heap. This holds however large the state is. The log gets a smaller share of the heap than the pages, because applied
+ * entries take many times their own size in memory.
  */
 const MAX_UNSAVED = {
   bytes: 64 * 1024 * 1024,
@@ -28,15 +33,23 @@ const MAX_UNSAVED = {
   heapShare: { log: 1 / 128, pages: 1 / 32 },
 } as const;
 /**
- * The part of the heap that does not raise the limit for changed pages above that for the log. The key history, requests
- * and responses can need most of it.
+ * The part of the heap that is set aside before the memory limit for changed pages is computed. The key history,
+ * requests and responses can need most of it. With a smaller heap, changed pages get the same limit as the log.
  */
 const BASE_HEAP_BYTES = 256 * 1024 * 1024;
-/** A log below this share of a small state's interval between checkpoints is short: its replay takes at most 0.25 s. */
+/**
+ * The threshold below which `saveLongLog` takes no checkpoint, as a share of the normal interval between checkpoints.
+ * Replaying such a short log at the next start takes at most 0.25 s.
+ */
 const SHORT_LOG_SHARE = 1 / 10;
-/** Entries wait for a checkpoint when the changes take this many times their share of the heap. */
+/**
+ * The node stops applying entries and waits for a checkpoint when its unsaved changes exceed their memory limit (see
+ * `MAX_UNSAVED`) by this factor.
+ */
 const HEAP_OVERDRAFT = 2;
-/** The share of the heap that a snapshot may pin while a follower receives it. */
+/**
+ * The share of the heap that the leader may use to track the outdated records that one snapshot transfer still needs.
+ */
 const MAX_PINNED_HEAP_SHARE = 1 / 16;
 
 type ApplierDependencies = {
@@ -55,7 +68,7 @@ type ApplierEffect =
   | EventOf<RequestsEvent, 'results.ready' | 'incarnation.applied'>
   | EventOf<RaftEvent, 'checkpoint.requested' | 'checkpoint.durable' | 'checkpoint.skipped'>;
 
-/** Runs committed entries and confirmed reads on the state machine, in order, and takes its checkpoints. */
+/** Applies committed log entries and confirmed reads to the state machine, in order, and takes its checkpoints. */
 export class Applier {
   readonly inbox = createInbox<ApplierEvent>((event) => this.#enqueue(event));
   readonly outlet = new Subject<ApplierEffect>();
@@ -66,9 +79,12 @@ export class Applier {
   readonly #measureFreeSpace: NonNullable<ReplicaOptions['measureFreeSpace']>;
   readonly #getHeadroomBytes: () => number;
   readonly #heapBytes: number;
-  /** The cost of the entries since the latest checkpoint, beyond the one unit per entry that Raft counts. */
+  /**
+   * The work of applying the entries since the latest checkpoint, minus one unit for each entry. Raft schedules
+   * checkpoints by the number and size of entries, so the applier requests one itself if this extra work grows large.
+   */
   #extraCost = 0;
-  /** The index up to which a restart would repeat much work, unless a checkpoint has reached it. */
+  /** The log index that a checkpoint must reach, so that a restart does not repeat costly work. */
   #costlyWorkIndex = 0;
 
   constructor(deps: ApplierDependencies, options: ReplicaOptions) {
@@ -95,12 +111,15 @@ export class Applier {
     );
   }
 
-  /** True until a checkpoint contains the latest costly work. */
+  /** True if a restart would repeat costly work, because no checkpoint contains that work yet. */
   get hasUnsavedWork(): boolean {
     return (this.#deps.raftContext().snapshots.checkpoint?.index ?? 0) < this.#costlyWorkIndex;
   }
 
-  /** Requests a checkpoint of all committed entries, unless their replay would be short, or the disk has no space for it. */
+  /**
+   * Requests a checkpoint of all committed entries, so that the next start need not replay them. Does nothing if the
+   * replay would be short, or if the disk has no space for a checkpoint.
+   */
   saveLongLog(): void {
     const { settings, snapshots, commitIndex } = this.#deps.raftContext();
     const costShare = this.#extraCost / (COST_PER_ENTRY * settings.checkpointEntries);
@@ -175,7 +194,9 @@ export class Applier {
     this.requestCheckpoint();
   }
 
-  /** Whether the changes since the latest checkpoint are as large as the heap and the disk allow. */
+  /**
+   * Whether the changes since the latest checkpoint have reached a limit of `MAX_UNSAVED`, so that a new one is due.
+   */
   #hasTooManyChanges(): boolean {
     const { settings } = this.#deps.raftContext();
     const { bytes, diskShare } = MAX_UNSAVED;
@@ -186,7 +207,7 @@ export class Applier {
     return Math.max(this.appliedState.appliedBytes, this.#changedBytes) >= maxBytes || this.#heapUse >= 1;
   }
 
-  /** The memory of the changes since the latest checkpoint, as a multiple of their share of the heap. */
+  /** The size of the changes since the latest checkpoint, divided by their memory limit. At 1, a checkpoint is due. */
   get #heapUse(): number {
     const { log, pages } = MAX_UNSAVED.heapShare;
     const maxLogBytes = log * this.#heapBytes;
@@ -199,11 +220,12 @@ export class Applier {
   }
 
   *#takeCheckpoint(checkpoint: Checkpoint): Sliced {
-    // `#mayApply` may have begun a checkpoint already.
+    // Wait for a checkpoint that is still being written. `#mayApply` starts one without Raft's knowledge.
     while (this.appliedState.isCheckpointing) yield BLOCKED;
     this.#extraCost = 0;
     if (this.#hasSpaceForCheckpoint()) return this.appliedState.checkpoint(checkpoint);
-    // Without the delay, a leader would start the next checkpoint in the same turn.
+    // The disk has no space, so tell Raft that the checkpoint was skipped. The report is delayed, because a leader
+    // would otherwise try again in the same turn.
     this.#deps.ports.timers.set('checkpoint', CHECKPOINT_RETRY_MS, () => {
       emit(this.outlet, { type: 'checkpoint.skipped', index: checkpoint.index });
       this.#deps.endTurn();
@@ -211,8 +233,11 @@ export class Applier {
   }
 
   /**
-   * Holds an entry back until a checkpoint has freed the memory of earlier ones. Raft's own checkpoints are at the
-   * commit index, which may be many large deletions ahead on a node that was down.
+   * Decides whether the next entry may be applied now. If the unsaved changes would take too much memory, it starts a
+   * checkpoint and returns false until that is durable.
+   *
+   * Raft's own checkpoints cannot prevent this, because they are taken at the commit index. On a node that is catching
+   * up, that index may be many large deletions ahead.
    */
   readonly #mayApply = ({ op }: Entry): boolean => {
     const { stateMachine, appliedIndex: index, appliedTerm: term, membership } = this.#deps.state;
@@ -227,7 +252,8 @@ export class Applier {
   };
 
   #reportCheckpoint(index: number, stateBytes: number): void {
-    // A checkpoint of `#mayApply` has replaced the one that Raft would send as a snapshot, so Raft needs a new one.
+    // If `#mayApply` started this checkpoint, Raft does not know it, and it has replaced the one that Raft would send
+    // as a snapshot. So Raft must take a new one.
     if (index !== this.#deps.raftContext().snapshots.checkpointing?.index) return this.requestCheckpoint();
     emit(this.outlet, {
       type: 'checkpoint.durable',

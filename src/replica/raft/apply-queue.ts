@@ -2,32 +2,39 @@ import type { Timers } from '../../runtime/ports.ts';
 import { advance, SLICE_BUDGET, SLICE_MS, type Sliced } from '../../util/sliced.ts';
 import { unlessCorrupt } from './state-items.ts';
 
-/** An upper bound for the time that an ordinary entry takes, even on a busy machine. */
+/**
+ * The time that is added to a slice's deadline for each entry that arrived during the pause before it. An ordinary
+ * entry takes less than this to apply, even on a busy machine.
+ */
 const MAX_MS_PER_ENTRY = 1;
 
-/** A task yields this instead of a cost while it waits for the disk. It is resumed after `BLOCKED_RETRY_MS`. */
+/**
+ * A task yields this value instead of a cost to say that it waits for the disk. It resumes after `BLOCKED_RETRY_MS`.
+ */
 export const BLOCKED = Number.POSITIVE_INFINITY;
 const BLOCKED_RETRY_MS = 20;
 
 type ApplyQueueDependencies = {
   readonly timers: Timers;
   nowMs(): number;
-  /** Called after each task, and before each pause. */
+  /** Called after each task and before each pause, with the cost of the work since the previous call. */
   onProgress(cost: number): void;
   endTurn(): void;
 };
 
 /**
  * Runs Raft's tasks on the replicated state in order: applying entries, serving reads, taking checkpoints and loading
- * snapshots. A task normally runs at once. When a turn has used up its slice, the rest waits for the next turn, and Raft
- * goes on in between.
+ * snapshots.
+ *
+ * A task normally runs at once, but each turn of the event loop may do only a limited amount of work, called a slice.
+ * The rest waits for the next turn, so that Raft can handle heartbeats and other messages during a long task.
  */
 export class ApplyQueue {
   readonly #deps: ApplyQueueDependencies;
   readonly #sliceCost: number;
   readonly #tasks: Sliced[] = [];
   #state: 'idle' | 'running' | 'paused' | 'blocked' | 'stopped' = 'idle';
-  /** The cost that is left in the current slice. During a pause, it is the size of the next slice. */
+  /** The amount of work that the current slice may still do. During a pause, it is the budget of the next slice. */
   #remainingBudget: number;
 
   constructor(deps: ApplyQueueDependencies, sliceCost = SLICE_BUDGET) {
@@ -45,8 +52,9 @@ export class ApplyQueue {
   }
 
   /**
-   * @param entryCount the number of log entries in the task. During a pause they lengthen the next slice, so that a
-   * slow follower does not accept entries faster than it applies them
+   * Queues a task, and runs it at once if the queue is idle.
+   * @param entryCount the number of log entries in the task. Entries that arrive during a pause enlarge the next slice,
+   * so that a slow follower does not accept entries faster than it applies them
    */
   add(task: Sliced, entryCount = 0): void {
     this.#tasks.push(task);
@@ -54,7 +62,7 @@ export class ApplyQueue {
     if (this.#state === 'idle') this.#runSlice();
   }
 
-  /** Adds a task that needs no pause. */
+  /** Queues a plain function as a task. It runs after all earlier tasks, and does not pause. */
   addCallback(run: () => void): void {
     this.add(asSliced(run));
   }

@@ -21,7 +21,10 @@ type ClientsDependencies = {
   hasEarlierIncarnation(): boolean;
 };
 
-/** Sorts the requests of clients into local reads, whose results it batches, and requests for the leader. */
+/**
+ * The entry point for client requests at a Raft node. It starts read-your-writes reads on this node, and passes the
+ * requests that need the leader to `Requests`. It sends the responses to local reads in one batch per turn.
+ */
 export class Clients {
   readonly inbox = createInbox<EventOf<ReadersEffect, 'read.finished' | 'read.redirected'>>((event) => {
     if (event.type === 'read.finished') this.#readResponses.push(event.response);

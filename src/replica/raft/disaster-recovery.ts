@@ -3,11 +3,14 @@ import type { KeyTable } from './registers/key-table.ts';
 import { skipRevisions } from './restore-status.ts';
 import type { StateItems } from './state-items.ts';
 
-/** Appended by `admin recover`, so that the new cluster repeats no index of the lost one. */
+/**
+ * A log operation that `actorum admin recover` appends when it builds a new cluster from the data of a lost one. These
+ * operations keep the new cluster from reusing a revision that the lost one has shown to clients.
+ */
 export type RecoveryOperation =
   /**
-   * Later entries get indexes above all that a cluster can have used by this time, in ms since 1970. The `unconfirmed`
-   * entries before this one may differ from those of the lost cluster.
+   * `skip` makes the revisions jump above any that a cluster can have used by `wallMs` (ms since 1970). `unconfirmed`
+   * is the number of entries just before this one that the lost cluster may not have committed.
    */
   | {
       readonly type: 'recovery';
@@ -15,10 +18,13 @@ export type RecoveryOperation =
       readonly wallMs: number;
       readonly unconfirmed: number;
     }
-  /** Gives a key the index of this entry, if it exists. `name` is its name in the replicated state. */
+  /** `renumberKey` gives a key this entry's revision, if the key exists. `name` is the name of its register. */
   | { readonly type: 'recovery'; readonly action: 'renumberKey'; readonly name: string };
 
-/** The last revision that the lost cluster is known to share, and how far the latest recovery has moved later ones. */
+/**
+ * The name of the state item that describes the latest disaster recovery. It holds the last revision that the lost
+ * cluster is known to have committed, and the amount by which the recovery has raised later revisions.
+ */
 const RECOVERY_ITEM = 'recovery';
 type RecoveryItem = readonly [confirmed: number, jump: number];
 
@@ -42,7 +48,8 @@ function renumberKey(items: StateItems, keyTable: KeyTable, name: string, revisi
   const item = keyTable.find(name);
   if (item === undefined) return;
   const state = decodeKey(item);
-  // All create revisions move by the same amount, because their order is the queue of a lock.
+  // Raise all unconfirmed create revisions by the same amount. Their order must stay, because it is the order in which
+  // clients wait for a lock.
   const created = state.created > confirmedRevision ? state.created + revisionJump : state.created;
   keyTable.put(
     name,

@@ -1,4 +1,7 @@
-/** All that an application of Raft uses. The server imports no other file of this folder, except `registers/index.ts`. */
+/**
+ * This file exports everything that an application needs to run on Raft. The server imports no other file of this
+ * folder, except `registers/index.ts`.
+ */
 
 export type { Opaque } from '../../../machines/operations.ts';
 export type { OperationKind } from '../../../machines/requests/events.ts';

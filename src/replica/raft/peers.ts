@@ -52,10 +52,10 @@ type PeersEffect =
 export class Peers {
   readonly inbox = createInbox<PeersEvent>((event) => this.#handleEvent(event));
   readonly outlet = new Subject<PeersEffect>();
-  /** See `RaftReplica.calls`. */
+  /** Emits the forwarded requests that the application executes on the leader itself. See `RaftReplica.calls`. */
   readonly calls = new Subject<{ readonly term: number; readonly requests: readonly LeaderCall[] }>();
   readonly #deps: PeersDependencies;
-  /** When this node last asked a leader for commit indexes. */
+  /** The term and the time of this node's latest request that the leader send new commit indexes without delay. */
   #commitRequest = { term: 0, sentMs: 0 };
 
   constructor(deps: PeersDependencies) {
@@ -94,7 +94,7 @@ export class Peers {
     if (wasGateClosed) emit(this.outlet, { type: 'state.advanced' });
   }
 
-  /** Proposes the requests that a node has forwarded to this one as its leader. The node may be this one. */
+  /** Proposes to Raft the requests that a node has forwarded to this one as its leader. The sender may be this node. */
   #handleForwarded(message: ForwardRequest): void {
     const { state } = this.#deps;
     const { from, term, entries, reads, awaitsCommit, actors: calls } = message;
@@ -143,14 +143,15 @@ export class Peers {
   /** Sends requests to the leader, or results back to a follower. A message to this node itself is handled directly. */
   #forward({ to, message }: EventOf<RequestsEffect, 'forward'>): void {
     if (to === this.#deps.id) return this.receive({ ...message, from: to });
-    // A sole voter leads before its term is durable, and may finish queued work then. The response counts as lost.
+    // Drop a response while this node's term is not durable; the sender retries as after a lost message. This can
+    // happen to a sole voter, which becomes leader, and may finish queued work, before its disk has synced.
     if (message.type === 'forward.response' && !this.#deps.isTermDurable()) return;
     if (message.type !== 'forward.request') return this.#send(to, message);
     const reads = markForwarded(this.#deps.raftContext(), message.term, message.reads);
     this.#send(to, reads === message.reads ? message : { ...message, reads });
   }
 
-  /** See `RaftReplica.requestCommitIndex`. */
+  /** Asks the leader to send new commit indexes without delay, at most twice per election timeout. */
   #requestCommitIndex(): void {
     if (this.#deps.isStopped()) return;
     const { leader, term, settings } = this.#deps.raftContext();

@@ -69,7 +69,7 @@ export class RaftCore {
     listen(this.actor.outlet, (effect) => this.#effectRouter.route(effect));
   }
 
-  /** True if no effect is waiting for a disk sync. */
+  /** True if no effect is waiting for a disk sync, and all writes are durable. */
   get hasNoWaitingEffects(): boolean {
     return this.#effectRouter.hasNoWaitingEffects;
   }
@@ -189,7 +189,7 @@ export class EffectRouter {
     });
   }
 
-  /** True if no effect is waiting for a disk sync. */
+  /** True if no effect is waiting for a disk sync, and all writes are durable. */
   get hasNoWaitingEffects(): boolean {
     return this.#effectQueue.isClear;
   }
@@ -220,7 +220,7 @@ export class EffectRouter {
         return;
       case 'snapshot.install':
         this.#snapshotSync = this.#effectQueue.write(effect);
-        // The snapshot replaces the log, too.
+        // Installing a snapshot also replaces the log, so messages that depend on the log must wait for this sync.
         this.#logSync = this.#snapshotSync;
         return;
       case 'compact':

@@ -39,14 +39,18 @@ const MAX_SESSIONS = 100_000;
 /** The maximum number of read-your-writes reads that may be waiting on one node. Further reads are rejected. */
 const MAX_READERS = 10_000;
 
-/** A replica that uses Raft. It creates the parts that `wiring.ts` connects, ends their turns, and stops them. */
+/**
+ * One node's replica of a state machine that Raft replicates. This class creates the parts that `wiring.ts` connects,
+ * flushes their output at the end of each turn, and stops them if the disk fails.
+ */
 export class RaftReplica<Machine extends StateMachine = StateMachine> {
   readonly kind = 'raft';
   readonly responses = new Subject<readonly ClientResponse[]>();
   readonly failures = new Subject<DiskFailure>();
   /**
-   * Emits the forwarded requests of the kind `call`, including copies. The application executes them as the leader of
-   * `term`, logs their effects with `append`, and responds with `reportResults`. A Maelstrom node has none.
+   * Emits the forwarded requests of the kind `call`, such as events for durable actors, which the application executes
+   * on the leader instead of putting them into the log. Retries are emitted too. The application executes a call as the
+   * leader of `term`, logs its effects with `append`, and responds with `reportResults`. A Maelstrom node has no calls.
    */
   readonly calls: Peers['calls'];
   readonly stateMachine: Machine;
@@ -184,7 +188,10 @@ export class RaftReplica<Machine extends StateMachine = StateMachine> {
     return peers.length === 0 && membership.voters.length > 0;
   }
 
-  /** True while work on the replicated state takes more than one turn. Waiting for the disk does not count. */
+  /**
+   * True while the node is applying work that takes several turns, such as a large deletion. False if that waits for
+   * the disk.
+   */
   get isApplying(): boolean {
     return !this.#applier.queue.isIdle && !this.#applier.queue.isBlocked;
   }
@@ -202,8 +209,9 @@ export class RaftReplica<Machine extends StateMachine = StateMachine> {
   }
 
   /**
-   * How many of the entries that this node found on its disk after its checkpoint it has applied again. Null unless it is
-   * applying them now; they must be known to be committed first.
+   * The progress of replaying the log after a restart: how many of the entries after the checkpoint the node has
+   * applied again. Null unless it is replaying now. A replay begins only when the node learns that those entries are
+   * committed.
    */
   get replay(): ReplayProgress | null {
     const { restored } = this.#raftInput;
@@ -226,8 +234,9 @@ export class RaftReplica<Machine extends StateMachine = StateMachine> {
   }
 
   /**
-   * Frees the records that only transfers of earlier checkpoints need. These start again with the latest one.
-   * @returns their followers
+   * Restarts the snapshot transfers of outdated checkpoints with the latest one. This frees the disk space of the
+   * records that only those transfers needed.
+   * @returns the followers whose transfers restart
    */
   restartSnapshots(): string[] {
     return this.#applier.appliedState.endOutdatedTransfers(
@@ -256,14 +265,17 @@ export class RaftReplica<Machine extends StateMachine = StateMachine> {
     }
   }
 
-  /** Discards the log and the state if a snapshot does not fit beside them, and stops. The node must then restart. */
+  /**
+   * Makes room for an incoming snapshot if the disk is too full to hold it beside the old data. The replica then
+   * discards its log and its state, and stops. The node must restart to receive the rest of the snapshot.
+   */
   #makeRoomFor(chunk: SnapshotRequest): void {
     if (this.#isStopped || !mayDiscardState(this.raft.snapshot.context, chunk) || !this.#isDiskFull()) return;
     this.#hasDiscardedState = true;
     const text = `${this.#nodeId} has no space for a snapshot beside its old data, so it discards that data and restarts. It keeps its vote, and returns by itself`;
     this.#raftCore.fail({ kind: 'full', text });
     this.#ports.disk.write({ type: 'discard' });
-    // After a failure the disk is unchanged, and the next start reports that or tries again.
+    // Ignore a failure of this sync. It leaves the disk unchanged, and the next start reports it or tries again.
     this.#ports.disk.sync(() => {});
   }
 

@@ -8,14 +8,17 @@ import type { ReplicatedState } from './replicated-state.ts';
 export type ReadObstacle =
   /** The node was removed, or has not been added yet. */
   | 'notMember'
-  /** The node has started with an empty disk, and is receiving the data. */
+  /** The node may have lost its log, for example because it started with an empty disk, and is receiving the data. */
   | 'recovering'
   /** The node has not caught up since it started. Until then it has only the state of its last checkpoint. */
   | 'starting'
-  /** The cluster has loaded a part of a backup. */
+  /** The cluster is in the middle of a restore, so its state holds only a part of the backup. */
   | 'restoring';
 
-/** The errors for the obstacles that are not worth waiting for. Each text follows the name of the node. */
+/**
+ * The error messages for the cases in which a node refuses a local read instead of letting it wait, because the cause
+ * will not pass soon. The caller puts the node's name before each text.
+ */
 export const READ_REFUSALS = {
   notMember: 'is not a member of the cluster; add it, or ask another node',
   recovering: 'is still receiving the data of the cluster; ask another node',
@@ -25,17 +28,17 @@ export const READ_REFUSALS = {
 type LeaderPosition = { readonly term: number; readonly commitIndex: number };
 
 /**
- * Decides whether a node may serve reads without asking the leader. A session's token alone does not decide that: a
- * new session has the token 0, which an empty node has applied, too.
+ * Decides whether a node may serve reads from its own state, without asking the leader. The gate opens when the node
+ * has caught up with a leader once, and stays open during elections and partitions.
  *
- * The gate opens when the node has caught up with a leader once. It stays open during elections and partitions.
+ * Checking the session's token is not enough. A new session has the token 0, which even an empty node has applied.
  */
 export class ReadGate {
   readonly #state: ReplicatedState;
   readonly #getRaftContext: () => RaftContext;
   /**
-   * The position that the node must have applied. It is fixed at the first contact, so that further writes cannot
-   * postpone it.
+   * The leader's term and commit index that this node must reach before it serves local reads. The target is fixed at
+   * the first contact with a leader, so that a steady stream of writes cannot keep moving it.
    */
   #catchUpTarget: LeaderPosition | 'unknown' | 'removed' = 'unknown';
 
@@ -48,7 +51,8 @@ export class ReadGate {
   get obstacle(): ReadObstacle | null {
     const context = this.#getRaftContext();
     const target = this.#catchUpTarget;
-    // A leader sends its data only to members, and the membership that says so may be the last part to arrive.
+    // A node that is recovering from a leader counts as a member, even if its own log does not say so yet. A leader
+    // sends data only to members, and the entry that adds this node may be the last to arrive.
     if (isRecovering(context) && context.leader !== null) return 'recovering';
     if (target === 'removed' || !isMember(context.membership, context.settings.id)) return 'notMember';
     if (isRecovering(context)) return 'recovering';
@@ -56,7 +60,10 @@ export class ReadGate {
     return this.#state.stateMachine.isRestoring ? 'restoring' : null;
   }
 
-  /** Records a leader's position. Call it after Raft has handled an `append.request`, and when this node is elected. */
+  /**
+   * Records the leader's term and commit index as the point that this node must catch up with, unless one is already
+   * set. Call it after Raft has handled an `append.request`, and when this node is elected.
+   */
   followLeader({ term, commitIndex }: LeaderPosition): void {
     const context = this.#getRaftContext();
     if (term !== context.term) return;
@@ -66,8 +73,8 @@ export class ReadGate {
   }
 
   /**
-   * Closes the gate until a leader contacts this node again. A node that has missed its removal cannot learn of it from
-   * its log.
+   * Stops local reads until a leader contacts this node again, because a peer has reported that the node was removed. A
+   * node that was cut off during its removal never finds that entry in its own log. Does nothing if it has a leader.
    */
   markRemoved(): void {
     if (this.#getRaftContext().leader === null) this.#catchUpTarget = 'removed';

@@ -11,7 +11,10 @@ import type { Timers } from '../../runtime/ports.ts';
 import { createStepper } from '../../runtime/step.ts';
 import { READ_REFUSALS, type ReadObstacle } from './read-gate.ts';
 
-/** The applied index that a read sees while the `ReadGate` is closed. The read waits, and then goes to the leader. */
+/**
+ * The applied index that a read is told while the node may not serve local reads (see `ReadGate`). It is below every
+ * token, so the read waits, and goes to the leader if the node does not catch up in time.
+ */
 const BELOW_EVERY_TOKEN = -1;
 
 const stepper = createStepper(rywReadMachine);
@@ -65,15 +68,15 @@ export type ReadersEvent =
       readonly token: number;
       readonly isTokenComplete: boolean;
     }
-  /** The node has applied entries, or its `ReadGate` may have opened. */
+  /** The node has applied entries, or may have become ready for local reads, so the waiting reads must be checked. */
   | { readonly type: 'state.advanced' }
   | { readonly type: 'leader.changed'; readonly leader: string | null }
   | { readonly type: 'read.settled'; readonly read: SettledRead };
 
 export type ReadersEffect =
-  /** A read begins to wait for entries. */
+  /** A read has begun to wait for log entries, so the node should ask the leader to report commits without delay. */
   | { readonly type: 'commit.awaited' }
-  /** A read goes to the leader. The result comes back as `read.settled`. */
+  /** A read must be forwarded to the leader. The leader's result comes back as the event `read.settled`. */
   | { readonly type: 'read.redirected'; readonly submission: Submission }
   | { readonly type: 'read.finished'; readonly response: ClientResponse };
 
@@ -140,7 +143,8 @@ export class Readers {
         waitMs,
         appliedIndex: obstacle === null ? this.#deps.appliedIndex() : BELOW_EVERY_TOKEN,
         leads: this.#deps.isLeader(),
-        // A recovery can take minutes, so the read goes to the leader without waiting.
+        // If this is false, the read goes to the leader without waiting. That includes a node that is recovering its
+        // log, which can take minutes.
         remembers: isTokenComplete && obstacle !== 'recovering',
         outcome: null,
         waitedMs: 0,
@@ -227,7 +231,8 @@ export class Readers {
           waitedMs: effect.waitedMs,
           reason: null,
         } as const;
-        // V8 is slow to add fields after a spread: that would take a quarter of the read's time in the replica.
+        // Use `Object.assign`, because V8 is slow to add fields after a spread. A spread would take a quarter of the
+        // read's time in the replica.
         return this.#respond(request, Object.assign({}, value as Omit<ReadOutcome, 'type'>, fields));
       }
       case 'redirect': {

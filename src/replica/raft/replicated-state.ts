@@ -18,8 +18,9 @@ import type { StateMachine } from './state-machine.ts';
 const ORIGIN_PREFIX = 'origin/';
 
 /**
- * The result of the applied entries: a state machine, and what Raft tracks for any state machine. That is the applied
- * index, the membership, and the requests that must not be applied again.
+ * The state that results from applying the Raft log. It consists of the application's state machine, and of the data
+ * that Raft keeps for every state machine: the applied index, the membership, and the record of applied requests with
+ * which it skips duplicates.
  */
 export class ReplicatedState<Machine extends StateMachine = StateMachine> {
   readonly stateMachine: Machine;
@@ -42,7 +43,7 @@ export class ReplicatedState<Machine extends StateMachine = StateMachine> {
     return this.#appliedIndex;
   }
 
-  /** @see StateMachine.revision */
+  /** The index of the last applied entry as clients see it. See `StateMachine.revision`. */
   get revision(): number {
     return this.stateMachine.revision ?? this.#appliedIndex;
   }

@@ -64,10 +64,13 @@ export type RequestsSettings = LeaderLinkSettings & {
   readonly maxMessageBytes: number;
 };
 
-/** A large request may wait in the queue until only this much of its deadline is left for the leader. */
+/**
+ * The part of a large request's deadline that is reserved for the leader. If less than this is left and the request
+ * still waits to be forwarded, the node rejects it.
+ */
 const LEADER_MARGIN_MS = 180;
 
-/** The deadline suits a client of Maelstrom, which waits one second. */
+/** The default `RequestsSettings`. The deadline is just below the one second that a Maelstrom client waits. */
 const DEFAULT_LIMITS = {
   deadlineMs: 880,
   retryMs: 300,
@@ -90,7 +93,7 @@ type RequestsDependencies = {
   nowMs(): number;
   /** Schedules a call to `checkDeadlines` in `ms` milliseconds, replacing any call scheduled earlier. */
   setTimer(ms: number): void;
-  /** See `StateMachine.sizeOf`. */
+  /** Returns the approximate size of an outcome in bytes, for splitting results into messages. */
   readonly sizeOf: (outcome: Opaque) => number;
 };
 
@@ -105,7 +108,7 @@ export type Respond = { readonly type: 'respond'; readonly responses: readonly C
 
 export type RequestsEffect =
   | Respond
-  /** Requests for the leader, which may be this node, or results for a follower. */
+  /** A message to send: requests for the leader, which may be this node, or the leader's results for a follower. */
   | {
       readonly type: 'forward';
       readonly to: string;

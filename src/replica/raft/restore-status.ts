@@ -1,8 +1,9 @@
 import type { ItemReader, StateItems } from './state-items.ts';
 
 /**
- * How the cluster continues the data of an earlier one. A disaster recovery sets only `offset` and `floor`. The other
- * fields are the progress of the server's latest restore from a backup.
+ * A record in the replicated state that says how this cluster continues the data of an earlier one, after a restore
+ * from a backup or a disaster recovery. A disaster recovery sets only `offset` and `floor`. The other fields track the
+ * progress of the server's latest restore.
  */
 export type RestoreStatus = {
   /**
@@ -42,17 +43,21 @@ export function storeRestoreStatus(items: StateItems, revision: number, status: 
 }
 
 const INDEX_GAP = 2 ** 32;
-/** The start of 2026. */
+/** The time from which `chooseUnusedIndex` counts its ticks: the start of 2026 (UTC), in milliseconds since 1970. */
 const EPOCH_MS = 1_767_225_600_000;
 const TICKS_PER_MS = 100;
-/** Lua clients round numbers of more than 14 digits. This allows for 10^13 writes, and is reached in 2054. */
+/**
+ * The limit for an index that is derived from the clock, which the clock reaches in 2054. It leaves room for 10^13
+ * further writes below 10^14, because clients in Lua round numbers of more than 14 digits.
+ */
 const MAX_TICKS = 9e13;
 
 /**
- * Chooses the index at which a cluster continues after a restore or a recovery. Its data ends at `lastUsedIndex`, but
- * earlier clusters may have continued from there, or from the same backup, and have left no record of it.
+ * Chooses the index (revision) at which a cluster continues after a restore or a disaster recovery. The result must be
+ * above every index that clients have seen. The data ends at `lastUsedIndex`, but an earlier cluster may have continued
+ * beyond it, or from the same backup, without leaving a record.
  *
- * Normally the result is the time since 2026 in ticks of 10 µs: over its life, a cluster uses fewer than one index per
+ * Normally the result is the time since 2026 in ticks of 10 µs. Over its life, a cluster uses fewer than one index per
  * tick, so no earlier one has reached this number. If the time is not between `lastUsedIndex` and `MAX_TICKS`, the
  * result is at least `lastUsedIndex + INDEX_GAP`. The SQL function `join_cluster` of the PostgreSQL store applies the
  * same rule.
@@ -60,11 +65,11 @@ const MAX_TICKS = 9e13;
 export function chooseUnusedIndex(lastUsedIndex: number, wallMs: number): number {
   const ticks = Math.floor(wallMs - EPOCH_MS) * TICKS_PER_MS;
   if (ticks > lastUsedIndex && ticks < MAX_TICKS) return ticks;
-  // The remainder is negative before 2026.
+  // Add two gaps, so that a whole one remains if the clock is before 2026 and the remainder is negative.
   return lastUsedIndex + 2 * INDEX_GAP + (ticks % INDEX_GAP);
 }
 
-/** Raises the current revision to an unused one, as the end of a restore does. Returns the new revision. */
+/** Makes the cluster's revision jump to one that no earlier cluster has used, and returns that new revision. */
 export function skipRevisions(items: StateItems, revision: number, wallMs: number): number {
   const status = readRestoreStatus(items);
   const floor = chooseUnusedIndex(revision, wallMs);

@@ -26,7 +26,7 @@ const MAX_NAME_LENGTH = 256;
  * any evicted session. At worst, its reads wait longer than necessary.
  */
 export class Sessions {
-  /** Takes the responses that are about to be sent to clients. */
+  /** Receives the responses that are about to be sent to clients, and records their log indexes in the sessions. */
   readonly inbox = createInbox<Respond>(({ responses }) => {
     for (const { client, index } of responses) if (index !== null) this.recordShownIndex(client, index);
   });

@@ -4,9 +4,10 @@ import { pack } from '../../wire/packing.ts';
 import type { FrozenItems } from './state-items.ts';
 
 /**
- * Verifies all items, and returns a hash of 32 bits that all nodes share at one index. It is a sum, so it does not depend
- * on which items are in a checkpoint yet. It yields after each chunk of `readAll`.
- * @param prefixes those of the items to hash
+ * Computes a 32-bit hash of the replicated state, and verifies the checksums of all items on the way. All nodes get the
+ * same hash at the same log index. It is a sum of item hashes, so it does not depend on which items are on disk and
+ * which are still in memory. The work can pause after each chunk of `readAll`.
+ * @param prefixes only the items whose names begin with one of these are hashed
  * @throws StorageError if an item is corrupt or missing
  */
 export function* hashState(items: FrozenItems, prefixes: readonly string[]): Sliced<number> {

@@ -25,9 +25,14 @@ const CACHE_ENTRY_OVERHEAD = 350;
  * checkpoint at once would stall the node.
  */
 const ITEMS_MOVED_PER_WRITE = 4;
-/** How many items that are held as text also stay parsed, and the longest such text. */
+/**
+ * The limits of the cache of parsed values for items that are held as JSON text: its capacity, and its longest text.
+ */
 const PARSED = { items: 512, length: 8192 } as const;
-/** If more changes than this are left to move at the next checkpoint, the cache is cleared instead. */
+/**
+ * When a checkpoint completes, changes from the previous one may still be waiting to be moved into the read cache. If
+ * there are more than this many, the cache is cleared instead, because moving them would stall the node.
+ */
 const MAX_ITEMS_MOVED_AT_ONCE = 20_000;
 
 type ItemChange = {
@@ -55,7 +60,7 @@ type WriteOptions = {
 class ChangeLayer {
   readonly changes = new Map<string, ItemChange>();
   readonly sortedChanges = sortedMap<ItemChange>();
-  /** The number of clones of `sortedChanges` that are in use. They share its change objects. */
+  /** The number of open clones of `sortedChanges`. They share its change objects, which must then not be mutated. */
   cloneCount = 0;
 
   add(change: ItemChange): void {
@@ -63,7 +68,9 @@ class ChangeLayer {
     this.sortedChanges.set(change.name, change);
   }
 
-  /** Replaces the value of a change. If there are no clones, this needs no search in the tree. */
+  /**
+   * Replaces the value of a change. It mutates the change, which saves a search in the tree, unless clones share it.
+   */
   replace(change: ItemChange, value: Json | undefined, isText: boolean): void {
     if (this.cloneCount > 0) return this.add({ ...change, value, isText });
     change.value = value;
@@ -94,16 +101,22 @@ function releaseCheckpoint(checkpoint: SharedCheckpoint | null): void {
  */
 export class StateItems {
   onCorruption: (failure: DiskFailure) => void = () => {};
-  /** The number of times that `isolate` or `markPublished` has reported visible writes. */
+  /**
+   * Counts how often `isolate` or `markPublished` has made writes visible to readers. `AppliedState` uses it to assert
+   * that an entry does not pause after that, which would expose a half-applied entry.
+   */
   publicationCount = 0;
   #checkpoint: SharedCheckpoint | null = null;
   /** Increases whenever the items that readers see may have changed. */
   #version = 0;
-  /** The texts that were read since their latest write. A leader reads an actor three times for each step. */
+  /**
+   * Caches the parsed values of items that are held as JSON text, until their next write. It saves repeated parsing: a
+   * leader reads a durable actor's item three times for each step.
+   */
   #parsed = new TransientMap<string, { readonly text: string; readonly value: Json }>();
   /** The changes since the checkpoint, newest layer first. The older layers are being written to the disk. */
   #layers: [ChangeLayer, ...ChangeLayer[]] = [new ChangeLayer()];
-  /** While `isolate` pauses: the newest layer without the writes of the unfinished work. */
+  /** The newest layer as readers see it while `isolate` is paused, without the unfinished writes; otherwise null. */
   #visibleChanges: SortedMap<ItemChange> | null = null;
   /** Changes that are already in the checkpoint but have not been moved to the cache yet, keyed by item name. */
   #checkpointedChanges = new Map<string, ItemChange>();
@@ -123,7 +136,7 @@ export class StateItems {
     return this.#visibleChanges === null ? this.getLatest<T>(name) : this.peek<T>(name);
   }
 
-  /** Like `get`, but it also sees the writes that `isolate` hides. */
+  /** Returns an item's latest value. Unlike `get`, it also sees the unfinished writes that `isolate` hides. */
   getLatest<T = Json>(name: string): T | undefined {
     const change = this.#findChange(name) ?? this.#cache.get(name);
     if (change !== undefined)
@@ -133,7 +146,9 @@ export class StateItems {
     return value as T | undefined;
   }
 
-  /** Like `get`, for an item that is seldom read twice. It leaves the cache as it is. */
+  /**
+   * Returns an item's value like `get`, but does not add it to the cache. Use it for items that are seldom read twice.
+   */
   peek<T = Json>(name: string): T | undefined {
     const change =
       this.#visibleChanges === null
@@ -144,14 +159,17 @@ export class StateItems {
     ) as T | undefined;
   }
 
-  /** One element of an item that is a list. It leaves the cache as it is, and may not have to read the others. */
+  /** Returns one element of an item whose value is a list. It bypasses the cache, and may avoid reading the others. */
   getElement(name: string, position: number): ListElement {
     const change =
       this.#visibleChanges === null ? this.#findChange(name) : findChange(this.#listVisibleLayers(), name);
     return this.#readElement(change, this.#checkpoint, name, position);
   }
 
-  /** Keeps a result that never changes in the cache, under a name that no item has. */
+  /**
+   * Returns the result of `compute`, and keeps it in the read cache under `name`. The result must never change, and no
+   * item may have that name.
+   */
   memoize(name: string, compute: () => Json): Json {
     const cached = this.#cache.get(name)?.value;
     if (cached !== undefined) return cached;
@@ -180,7 +198,7 @@ export class StateItems {
     return withoutRemovals(this.scanWithRemovals<T>(prefix, prefix));
   }
 
-  /** Like `scan`, from the name `from` on. It also yields the removed items that it passes. */
+  /** Like `scan`, but starts at the name `from`, and also yields removed items, with the value undefined. */
   scanWithRemovals<T = Json>(prefix: string, from: string): Iterable<ScannedItem<T>> {
     return this.#scan(this.#listVisibleLayers(), this.#checkpoint, prefix, from);
   }
@@ -201,7 +219,7 @@ export class StateItems {
         | undefined;
     };
     return {
-      // The cache is valid for the view until the first write.
+      // Until the next write, the view equals the live state, and so can use its cache.
       get: (name) => (version === this.#version ? this.get(name) : read(name)),
       peek: read,
       memoize: (name, compute) => this.memoize(name, compute),
@@ -218,7 +236,10 @@ export class StateItems {
     };
   }
 
-  /** Runs work whose writes all become visible at its end. No checkpoint may begin before that. */
+  /**
+   * Runs work that may pause, and hides its writes from readers until it ends, so that they appear atomically. No
+   * checkpoint may begin before then.
+   */
   *isolate(work: Sliced): Sliced {
     const [newestLayer] = this.#layers;
     const visibleChanges = newestLayer.sortedChanges.clone();
@@ -238,7 +259,9 @@ export class StateItems {
     this.publicationCount += 1;
   }
 
-  /** Reports that an entry has made writes visible without `isolate`. It must not pause again. */
+  /**
+   * Records that the current log entry has made writes visible without `isolate`. The entry must not pause after this.
+   */
   markPublished(): void {
     this.publicationCount += 1;
   }
@@ -263,7 +286,9 @@ export class StateItems {
     this.#checkpoint = { reader: checkpoint, referenceCount: 1 };
   }
 
-  /** Returns the items of a checkpoint that `reset` will take later. */
+  /**
+   * Returns a reader for the items of a checkpoint, so that the caller can inspect it before `reset` switches to it.
+   */
   preview(checkpoint: SnapshotReader): ItemReader {
     const items = new StateItems(1);
     items.onCorruption = this.onCorruption;
@@ -371,13 +396,13 @@ export class StateItems {
     this.#version += 1;
     if (change === undefined) {
       layer.add({ name, value, isNew, isText, isCached });
-      // Otherwise memory would hold two versions of each changed item until the next checkpoint.
+      // Drop the cached old value, or memory would hold two versions of the item until the next checkpoint.
       this.#cache.delete(name);
     } else if (change.isNew && value === undefined) {
       layer.delete(name);
       this.#cache.delete(name);
     } else layer.replace(change, value, isText);
-    // This write does not belong to the paused work.
+    // If isolated work is paused, this write comes from elsewhere, so readers must see it at once.
     this.#visibleChanges?.set(name, { name, value, isNew, isText, isCached });
     if (isNew && isCached) this.#cache.set(name, { name, value, isNew, isText });
     this.#moveToCache(ITEMS_MOVED_PER_WRITE);
@@ -397,7 +422,7 @@ export class StateItems {
   }
 }
 
-/** The live items, or a frozen view of them. */
+/** Read access to the items of the replicated state: either the live ones, or a point-in-time view. */
 export type ItemReader = Pick<
   StateItems,
   'get' | 'peek' | 'getElement' | 'memoize' | 'scanWithRemovals' | 'reportCorruption'
@@ -406,10 +431,16 @@ export type ItemReader = Pick<
 /** A point-in-time view of all items. It pins a checkpoint on disk until `close` is called, which must happen once. */
 export type FrozenItems = ItemReader & Pick<SnapshotReader, 'readAll' | 'close'>;
 
-/** `walkItems` first reads `firstItems` ahead, because most callers want only a few, and then up to the other limits. */
+/**
+ * The batch sizes of `walkItems`. Its first batch has only `firstItems` items, because most callers need just a few.
+ * Later batches grow up to `maxItems` items or `bytes` bytes.
+ */
 const READ_AHEAD = { firstItems: 4, maxItems: 256, bytes: 256 * 1024 } as const;
 
-/** Like `scanWithRemovals`, but keeps no cursor open. So the caller may pause between any two items. */
+/**
+ * Iterates over the items whose names start with `prefix`, including removed ones, like `scanWithRemovals`. It reads
+ * them in batches and keeps no database cursor open, so the caller may pause between any two items.
+ */
 export function* walkItems<T = Json>(
   items: ItemReader,
   prefix: string,
@@ -437,7 +468,10 @@ export function* walkItems<T = Json>(
   }
 }
 
-/** Returns the first `limit` items that exist. It can pause after each removed one, of which there may be millions. */
+/**
+ * Returns the first `limit` items of a scan that are not removed. The work can pause after each removed item, because
+ * the scan may pass millions of them.
+ */
 export function* takeExisting<T>(
   items: Iterable<ScannedItem<T>>,
   limit: number,

@@ -1,4 +1,4 @@
-/** The table of keys, which the server's state machine shares with `RegisterStore`. */
+/** This file exports the storage of keys and values, which the server's state machine shares with `RegisterStore`. */
 
 export * from './key-items.ts';
 export { KeyRegisters, keyOfName, nameOfKey } from './key-registers.ts';

@@ -24,7 +24,7 @@ export function nameOfKey(key: Json): string {
     : JSON_KEY_PREFIX + canonical(key);
 }
 
-/** The inverse of `nameOfKey`. */
+/** Returns the client's key for the name of a register. This is the inverse of `nameOfKey`. */
 export function keyOfName(name: string): Json {
   if (name.startsWith(STRING_KEY_PREFIX)) return bytesToText(name.slice(STRING_KEY_PREFIX.length));
   return fromJson(name.slice(JSON_KEY_PREFIX.length)) as Json;
@@ -34,16 +34,16 @@ const stepper = createStepper(linearRegisterMachine);
 const absentSnapshot = stepper.start(undefined).snapshot;
 const presentSnapshot = stepper.machine.resolveState({ value: 'present', context: absentSnapshot.context });
 
-/** An operation with its log index, and the stored item of its register. */
+/** An operation for one key's register, with its log index and the register's stored state (undefined if absent). */
 type KeyEnvelope = {
   readonly item: KeyItem | undefined;
-  /** Null in place of a large value that the operation only replaces. */
+  /** The register's current value. Null instead of a large value that the operation only overwrites, to save a read. */
   readonly value: Json;
   readonly index: number;
   readonly event: RegisterOperation;
 };
 
-/** The outcome of an operation, and the state of its register afterwards; null for an absent one. */
+/** The outcome of an operation, and the register's state after it. The state is null if the key does not exist. */
 type RegisterResponse = { readonly outcome: RegisterOutcome | ErrorOutcome; readonly state: KeyState | null };
 
 /** The linearizable key-value store. Each key is a `linear-register` statechart, loaded for each operation. */
@@ -66,7 +66,7 @@ export class KeyRegisters {
     listen(this.actors.outlet, (response) => this.#handleResponse(response));
   }
 
-  /** Sends an operation to the register with this stored item. The caller stores its new state. */
+  /** Runs an operation on a key's register, whose stored state is `item`. The caller must store the returned state. */
   perform(op: RegisterOperation, index: number, item: KeyItem | undefined): RegisterResponse {
     const needsValue = item !== undefined && (op.type === 'read' || op.type === 'cas');
     const value = needsValue ? loadValue(this.#items, item) : (inlineValueOf(item) ?? null);

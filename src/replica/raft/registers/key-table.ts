@@ -35,12 +35,12 @@ export class KeyTable {
     return this.#values;
   }
 
-  /** The number of string keys. */
+  /** The number of keys that are strings. Other JSON keys are not counted. */
   get keyCount(): number {
     return this.#pages.keyCount;
   }
 
-  /** The size of the pages and blocks that the next checkpoint will write again. */
+  /** The size in bytes of the pages and blocks that have changed, and that the next checkpoint must therefore write. */
   get changedBytes(): number {
     return this.#pages.changedBytes + this.#values.changedBytes;
   }
@@ -50,7 +50,9 @@ export class KeyTable {
     return key === null ? this.#items.get<KeyItem>(name) : this.#pages.liveView.find(key);
   }
 
-  /** Stores a register. A large value of the item that it replaces stays in its block until `releaseValue`. */
+  /**
+   * Stores a register's state. If its previous value was stored in a block, the caller frees it with `releaseValue`.
+   */
   put(name: string, item: KeyItem, isNew = false): void {
     const key = stringKeyOf(name);
     if (key !== null) this.putStringKey(key, item);
@@ -58,13 +60,13 @@ export class KeyTable {
     else this.#items.set(name, item);
   }
 
-  /** Like `put`, for the bytes of a string key. */
+  /** Stores the state of a string key, which is given as bytes. A value above `INLINE_BYTES` goes into a block. */
   putStringKey(key: Bytes, item: KeyItem): void {
     const needsBlock = valueIdOf(item) === undefined && valueSizeOf(item) > INLINE_BYTES;
     this.#pages.set(key, needsBlock ? this.#moveValueToBlock(item) : item);
   }
 
-  /** Frees the large value of a replaced item, if it has one. */
+  /** Frees the value of an overwritten or deleted key, if that value is stored in a block. */
   releaseValue(item: KeyItem | undefined): void {
     const id = valueIdOf(item);
     if (id !== undefined) this.#values.release(id, valueSizeOf(item));
@@ -76,7 +78,10 @@ export class KeyTable {
     this.#values.flush();
   }
 
-  /** Reads the indexes of a checkpoint, and returns a function that switches to them. See `StateMachine.load`. */
+  /**
+   * Loads the in-memory indexes of pages and blocks from a checkpoint. The table keeps its old state until the caller
+   * invokes the returned function. See `StateMachine.load`.
+   */
   *load(checkpoint: ItemReader): Sliced<() => void> {
     const pages = new KeyPages(this.#items, this.#keysPerPage);
     const values = new ValueBlocks(this.#items);
@@ -101,7 +106,7 @@ export class KeyTable {
 
   /**
    * Checks the invariants of pages and blocks. It reads all of them, so only tests and the simulator call it.
-   * @param replacedValues the large values that no key has any more, and that are not released yet
+   * @param replacedValues the values in blocks that keys no longer refer to, but that have not been released yet
    * @throws InvariantViolation
    */
   validate(replacedValues: Iterable<readonly [id: ValueId, bytes: number]> = []): void {

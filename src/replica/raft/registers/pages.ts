@@ -10,41 +10,60 @@ import { isKeyPage } from '../../../wire/key-shapes.ts';
 import { type ItemReader, type StateItems, walkItems } from '../state-items.ts';
 import type { KeyEntry } from './key-items.ts';
 
-/** `page/KEY` has the string keys from KEY up to the next page. The first page begins at the empty key. */
+/**
+ * The first part of the names of pages. The state item `page/KEY` holds the string keys from KEY up to the start of the
+ * next page. The first page starts at the empty key.
+ */
 const TABLE_NAME = 'page';
 export const PAGE_PREFIX = `${TABLE_NAME}/`;
 export type PageItem = readonly [unused: 0, page: KeyPage];
 
-/** `page-index/KEY` lists a group of pages, from the one that begins at KEY. A node reads all groups at its start. */
+/**
+ * A part of the stored index of pages. The item `page-index/KEY` lists the first key and the number of keys of
+ * consecutive pages, from the page that starts at KEY. A node reads all these groups when it starts.
+ */
 type GroupItem = readonly [starts: readonly Bytes[], counts: readonly number[]];
-/** A group has about so many pages, and fewer if their keys would exceed this length together. */
+/** The average size of a group in the stored index: `pages` pages, or fewer if their first keys exceed `keyLength`. */
 const GROUP_SIZE = { pages: 64, keyLength: 4096 } as const;
 
-/** These limits shape the replicated state, so all nodes must agree on them. */
+/**
+ * The maximum number of keys in a page. Like the other page limits, it determines the replicated state, so it must be
+ * the same on all nodes.
+ */
 export const MAX_KEYS_PER_PAGE = 80;
 /**
- * A page of this length fits into two pages of the database, together with its name. The database rounds sizes up, so
- * with a lower limit, the halves of a split page would take twice their size.
+ * The length above which a page of keys is split. With its name, a page of this length fits into two 4 KiB pages of the
+ * database. The database rounds sizes up, so with a lower limit each half of a split page would take twice its size.
  */
 const PAGE_LENGTH = 7900;
-/** A page with fewer keys may reach `length`, so that the index stays much smaller than long keys. */
+/**
+ * A higher length limit for pages with few keys: with fewer than `keys` keys, a page may grow to `length`. Long keys
+ * would otherwise need so many pages that the in-memory index of pages would be nearly as large as the keys.
+ */
 export const LONG_PAGE = { keys: 16, length: 8 * PAGE_LENGTH } as const;
-/** A page that shrinks below this share of both limits is merged with a neighbour. */
+/**
+ * A page is merged with a neighbour when both its number of keys and its length fall below this share of their limits.
+ */
 const MIN_FILL = 1 / 3;
-/** A count pauses after so many pages. */
+/** The number of pages after which `PageView.count` yields, so that counting a large range can pause. */
 const PAGES_PER_STEP = 256;
 
-/** What memory holds of each page. It never changes, because clones of the index share it. */
+/**
+ * A page's entry in the in-memory index: its lowest possible key, the name of its item, and its number of keys. An
+ * entry is immutable, because clones of the index share it.
+ */
 type PageEntry = { readonly start: Bytes; readonly name: string; readonly count: number };
 type PageIndex = SortedMap<PageEntry>;
 
 const EMPTY_PAGE = new PageReader('');
 
-/** Reads the string keys of one state. */
+/**
+ * A read-only view of the string keys in the live state, or in a frozen copy of it. It finds, lists and counts keys.
+ */
 export class PageView {
   readonly #items: ItemReader;
   readonly #index: PageIndex;
-  /** The page that was read last. An operation searches the same page several times. */
+  /** The reader of the most recently used page. It is kept because one operation searches a page several times. */
   #reader = EMPTY_PAGE;
 
   constructor(items: ItemReader, index: PageIndex) {
@@ -63,7 +82,7 @@ export class PageView {
     return isSingleKey(range) ? [[range.from, this.find(range.from)]] : this.#walkPages(range);
   }
 
-  /** Counts the keys of a range. It reads only the pages at its ends. */
+  /** Counts the keys in a range. It reads only the first and the last page, because the index has the other counts. */
   *count({ from, to }: KeyRange): Sliced<number> {
     if (to !== null && to <= from) return 0;
     const first = this.locate(from);
@@ -84,7 +103,10 @@ export class PageView {
     return this.#index.getPairOrNextLower(key)![1];
   }
 
-  /** @throws StorageError if the page is corrupt or missing */
+  /**
+   * Returns a reader for the keys of a page.
+   * @throws StorageError if the page is corrupt or missing
+   */
   read({ name, count }: PageEntry): PageReader {
     if (count === 0) return EMPTY_PAGE;
     const page = this.#items.get<PageItem>(name)?.[1];
@@ -108,8 +130,9 @@ export class PageView {
 }
 
 /**
- * Stores the string keys in pages, like the leaves of a B+ tree whose inner nodes are in memory. So a list, a deletion
- * and a checkpoint handle one item for dozens of keys.
+ * Stores the string keys in sorted pages, like the leaves of a B+ tree whose inner nodes are in memory. Each page is
+ * one item of the replicated state. So lists, deletions and checkpoints pay the cost of an item once for dozens of
+ * keys.
  */
 export class KeyPages {
   /** The size of the pages that have changed since the last `flush`. A short write can change a whole page. */
@@ -121,15 +144,18 @@ export class KeyPages {
   readonly #groupPrefix: string;
   readonly #index: PageIndex = sortedMap();
   readonly #view: PageView;
-  /** While `isolate` pauses: the index without the writes of the unfinished work. */
+  /** The index that readers see while `isolate` is paused, without the unfinished work's writes; otherwise null. */
   #visibleIndex: PageIndex | null = null;
   readonly #groupStarts = sortedMap<null>();
-  /** The starts of the pages that have changed since the last `flush`, and whether their entries have, too. */
+  /**
+   * The pages that have changed since the last `flush`, by their start key. The value is true if the page's number of
+   * keys has changed too, so that the stored index must be updated.
+   */
   readonly #changedPages = new Map<Bytes, boolean>();
 
   /**
-   * Creates an empty index.
-   * @param tableName the beginning of the names of its items
+   * Creates an empty table of keys.
+   * @param tableName the prefix of the names of the state items in which the table is stored
    */
   constructor(items: StateItems, maxKeys: number, tableName = TABLE_NAME) {
     this.#items = items;
@@ -153,17 +179,20 @@ export class KeyPages {
     }
   }
 
-  /** A view that is valid until the next write. */
+  /** A view of the current keys. It is valid only until the next write. */
   get liveView(): PageView {
     return this.#visibleIndex === null ? this.#view : new PageView(this.#items, this.#visibleIndex);
   }
 
-  /** Returns a view of items that have just been frozen. This takes constant time. */
+  /** Returns a point-in-time view of the keys, in constant time. `items` must be a view that has just been frozen. */
   freeze(items: ItemReader): PageView {
     return new PageView(items, (this.#visibleIndex ?? this.#index).clone());
   }
 
-  /** Runs work whose changes readers see only at its end. It must run within `StateItems.isolate`. */
+  /**
+   * Runs work that may pause, and hides its changes to the index from readers until it ends. It must run within
+   * `StateItems.isolate`, which hides the changes to the pages themselves.
+   */
   *isolate(work: Sliced): Sliced {
     const visibleIndex = this.#index.clone();
     let isDone = false;
@@ -190,8 +219,8 @@ export class KeyPages {
   }
 
   /**
-   * Deletes keys that exist. Neighbours in one page cost one change of it.
-   * @returns the length of each page that it has written
+   * Deletes keys, all of which must exist. Consecutive keys in one page are removed with a single write of that page.
+   * @returns the length of each page that was written
    */
   delete(keys: readonly Bytes[]): number[] {
     const pageLengths: number[] = [];
@@ -209,9 +238,10 @@ export class KeyPages {
   }
 
   /**
-   * Returns a function that takes each key that an entry changes, and returns the size of the key's page, or 0 if an
-   * earlier key has had that page. A short page counts as full, because it may be merged with a neighbour. The function
-   * is valid until the next write.
+   * Returns a function that estimates how many bytes of pages a log entry will rewrite. Call that function with each
+   * key that the entry changes. It returns the size of the key's page, or 0 if it has already counted that page. A
+   * short page counts as a full one, because it may be merged with a neighbour. The function is valid until the next
+   * write.
    */
   createPageMeter(): (key: Bytes) => number {
     const countedPages = new Set<PageEntry>();
@@ -286,7 +316,7 @@ export class KeyPages {
   #validateGroups(entries: readonly PageEntry[]): void {
     const groups = Array.from(this.#items.scan<GroupItem>(this.#groupPrefix), ([, group]) => group);
     const listed = groups.flatMap(([starts, counts]) => starts.map((start, i) => [start, counts[i]]));
-    // A store that has never had a key has no group.
+    // A store that has never had a key has stored no index, although its empty first page is in the in-memory one.
     if (listed.length === 0) listed.push(['', 0]);
     invariant(
       JSON.stringify(listed) === JSON.stringify(entries.map(({ start, count }) => [start, count])),
@@ -356,8 +386,9 @@ export class KeyPages {
 }
 
 /**
- * Returns the shortest prefix of a key that is above a lower key (Bayer and Unterauer, "Prefix B-trees", 1977). Memory
- * holds one for each page, and a page has only a few long keys.
+ * Returns the key at which to split a page: the shortest prefix of `key` that is greater than `lower` (Bayer and
+ * Unterauer, "Prefix B-trees", 1977). It should be short, because the in-memory index holds one for each page, and long
+ * keys need many pages.
  */
 function findSeparator(lower: Bytes, key: Bytes): Bytes {
   let common = 0;
@@ -366,7 +397,10 @@ function findSeparator(lower: Bytes, key: Bytes): Bytes {
   return [key.slice(0, common), key.charAt(common)].join('');
 }
 
-/** Groups begin at keys with certain hashes, so a new page changes no group but its own. */
+/**
+ * Whether the page that starts at this key begins a new group in the stored index of pages. The decision depends only
+ * on the key itself, through its hash and length, so adding a page does not shift the boundaries of other groups.
+ */
 function beginsGroup(start: Bytes): boolean {
   const { pages, keyLength } = GROUP_SIZE;
   return (fmix32(hash(0, start)) >>> 0) % keyLength < keyLength / pages + start.length;

@@ -32,9 +32,14 @@ export class RegisterStore implements CheckableStateMachine {
   readonly hashedPrefixes = KEY_TABLE_PREFIXES;
   revision = 0;
   readonly #registers: KeyRegisters;
-  /** The distance of revisions from log indexes. It is 0 until a disaster recovery. */
+  /**
+   * The amount that is added to a log index to get the revision that clients see. It is 0 until a disaster recovery.
+   */
   #revisionOffset = 0;
-  /** Tells a server that opens this data that no earlier change was recorded. Null if it is in `items` already. */
+  /**
+   * The pending value of `BOUNDS_ITEM`, which the next `flush` stores; null if there is none. This store keeps no key
+   * history, and the item says so to an `actorum serve` that later opens the same data.
+   */
   #unflushedBounds: BoundsItem | null = null;
 
   /** @param steps receives every statechart transition, for tracing */
@@ -99,7 +104,7 @@ export class RegisterStore implements CheckableStateMachine {
     this.keyTable.validate();
   }
 
-  /** Sends an operation to its register, and stores the new state. It takes only operations that leave a value. */
+  /** Runs a `write` or `cas` on its key's register, and stores the new state. It cannot delete a key. */
   #write(op: WriteOperation | CasOperation): NodeOutcome {
     const name = nameOfKey(op.key);
     const before = this.keyTable.find(name);
@@ -111,7 +116,10 @@ export class RegisterStore implements CheckableStateMachine {
     return outcome;
   }
 
-  /** Stops the node. If it skipped what it does not know, its next checkpoint would lose that data for good. */
+  /**
+   * Stops the node because it has found data that only `actorum serve` understands, and returns the error to throw. If
+   * the node skipped that data, its next checkpoint would lose it for good.
+   */
   #refuseServerData(place: string): unknown {
     const fault = `${place} has data that only "actorum serve" can apply`;
     const advice = 'start "actorum serve" with this data directory, or give this node its own';
@@ -119,14 +127,17 @@ export class RegisterStore implements CheckableStateMachine {
   }
 }
 
-/** Returns the name of an item that no `RegisterStore` writes, or null. It reads a few items for each known prefix. */
+/**
+ * Searches a checkpoint for an item that a `RegisterStore` never writes, and returns its name, or null. It skips over
+ * each known prefix, so it reads only a few items.
+ */
 function* findForeignItem(checkpoint: ItemReader): Sliced<string | null> {
   for (let from = ''; ; ) {
     const [[name] = []] = yield* takeExisting(walkItems(checkpoint, '', from), 1);
     if (name === undefined) return null;
     const [prefix] = findItemShape(name, REGISTER_ITEMS) ?? [];
     if (prefix === undefined) return name;
-    // The first name after all those with this prefix.
+    // Continue at the first possible name after all names with this prefix.
     from = prefix.slice(0, -1) + String.fromCharCode(prefix.charCodeAt(prefix.length - 1) + 1);
   }
 }

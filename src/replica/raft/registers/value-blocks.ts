@@ -9,43 +9,54 @@ import { decodeBytes, fromJsonBytes, toJsonBytes } from '../../../wire/packing.t
 import { estimateSize, type ItemReader, type StateItems, walkItems } from '../state-items.ts';
 
 /**
- * `values/N` is a block: large values in the order in which they were written. A purged one is an empty string, and one
- * that has moved to a later block is its new `ValueId`.
+ * The prefix of the names of blocks. A block, `values/N`, is a list of large values in the order in which they were
+ * written. A purged value is replaced by an empty string, and a value that has moved to a later block by its new
+ * `ValueId`.
  */
 export const BLOCK_PREFIX = 'values/';
 type BlockItem = readonly Json[];
 /**
- * At its new place, a value begins with its first `ValueId` in this many digits. If it moves again, its first block is
- * updated. Otherwise each move would add a block that all reads of the value pass through.
+ * The length of the header of a value that has moved to another block. The header is the value's original `ValueId`, in
+ * decimal digits. If the value moves again, the header tells which forwarding pointer to update. Otherwise each move
+ * would lengthen a chain of pointers that every read must follow.
  */
 const FIRST_ID_DIGITS = 16;
 
-/** `values-used/N` has the `Usage` of consecutive blocks. A node reads all of them at its start. */
+/**
+ * The prefix of the items that record which values are in use. Each `values-used/N` holds the `Usage` of consecutive
+ * blocks. A node reads all of these items when it starts.
+ */
 const USAGE_PREFIX = 'values-used/';
 const BLOCKS_PER_USAGE_ITEM = 64;
-/** The cost of loading one of these items, as `Sliced` counts it. */
+/** The cost of loading one `values-used/N` item, in the units of `Sliced`. */
 const USAGE_ITEM_COST = 8;
-/** The number of the block to which values are added. */
+/** The name of the item that holds the number of the open block, to which new values are appended. */
 const OPEN_BLOCK_ITEM = 'values-open';
 type OpenBlockItem = readonly [unused: 0, block: number];
 
-/** The limits of a block. A larger value has a block to itself. They shape the replicated state. */
+/**
+ * The maximum number of values and bytes in a block. A larger value gets a block to itself. These limits determine the
+ * replicated state, so they must be the same on all nodes.
+ */
 const BLOCK_LIMITS = { values: 30, bytes: 64 * 1024 } as const;
-/** A full block pays for purging this many times its size. */
+/** The pace of garbage collection: whenever a block fills up, this many times its size in unused values is purged. */
 const PURGE_FACTOR = 2;
-/** The database may take a whole page for a block whose values are smaller than this together. */
+/** A block is called thin if its used values total less than this. It may still take a whole page of the database. */
 const THIN_BLOCK_BYTES = 3000;
-/** One `purge` rewrites at most about this much. */
+/** The approximate limit on the bytes that one call of `purge` rewrites. The caller continues with another call. */
 const MAX_REWRITTEN_BYTES = 1024 * 1024;
 
 /**
- * One bit for each value of a block that is in use, and the sizes of the used values and of the others. Values that
- * have moved have no size here.
+ * The occupancy of one block: a bit mask of the slots whose values are in use, the total size of those values, and the
+ * total size of the released values that are still stored. A value that has moved to another block adds no size.
  */
 type Usage = readonly [usedSlots: number, usedBytes: number, unusedBytes: number];
 const NO_USAGE: Usage = [0, 0, 0];
 
-/** Says where a value was written. It is odd if the value is stored as the bytes of its JSON text. It never changes. */
+/**
+ * The permanent address of a large value, which encodes the block and the slot where it was first written. The lowest
+ * bit is set if the value is stored as the bytes of its JSON text. The id stays valid if the value moves.
+ */
 export type ValueId = number;
 
 function toValueId(block: number, slot: number): ValueId {
@@ -60,28 +71,28 @@ function slotOf(id: ValueId): number {
   return Math.floor(id / 2) % BLOCK_LIMITS.values;
 }
 
-/** The names ascend, so the storage engine appends new blocks. */
+/** Returns the item name of a block. Names sort like the block numbers, so the storage engine appends new blocks. */
 function nameOfBlock(block: number): string {
   const digits = block.toString(36);
   return BLOCK_PREFIX + digits.length.toString(36) + digits;
 }
 
 /**
- * Reads one value, and no other of its block.
- * @throws StorageError if it is corrupt or missing
+ * Reads a large value, without loading the other values of its block.
+ * @throws StorageError if the value is corrupt or missing
  */
 export function readValue(items: ItemReader, id: ValueId): Json {
   const value = peekValue(items, id);
   return value instanceof Uint8Array ? decodeBytes(value) : value;
 }
 
-/** Like `readValue`, but a string of bytes may come as those bytes, which the next read overwrites. */
+/** Like `readValue`, but it may return a byte string as a `Uint8Array` that is valid only until the next read. */
 export function peekValue(items: ItemReader, id: ValueId): Json | Uint8Array {
   const stored = readStored(items, id);
   return id % 2 === 1 ? fromJsonBytes(stored as Bytes | Uint8Array) : stored;
 }
 
-/** Reads a value as its block has it, and follows it if it has moved. */
+/** Reads a value in its stored form, without decoding it. If the value has moved, this follows the pointer to it. */
 function readStored(items: ItemReader, id: ValueId): Json | Uint8Array {
   const name = nameOfBlock(blockOf(id));
   const stored = items.getElement(name, slotOf(id));
@@ -91,7 +102,7 @@ function readStored(items: ItemReader, id: ValueId): Json | Uint8Array {
   return typeof moved === 'string' ? moved.slice(FIRST_ID_DIGITS) : moved.subarray(FIRST_ID_DIGITS);
 }
 
-/** Reads a value at the place to which it has moved, together with its first id. */
+/** Reads a moved value at its new address. The result still begins with the header that holds its original id. */
 function readMoved(items: ItemReader, newId: ValueId): Bytes | Uint8Array {
   const name = nameOfBlock(blockOf(newId));
   const moved = items.getElement(name, slotOf(newId));
@@ -104,21 +115,27 @@ function reportMissing(items: ItemReader, name: string): unknown {
 }
 
 /**
- * Stores large values apart from their keys, dozens in one item (Lu et al., "WiscKey", 2016). Releasing a value only
- * clears a bit. A block is removed with its last value, and rewritten without the unused ones when they take most of
- * it. All of this depends only on the log, so all nodes have the same blocks.
+ * Stores large values separately from their keys, in blocks of up to 30 values (Lu et al., "WiscKey", 2016). Each block
+ * is one item of the replicated state.
+ *
+ * Releasing a value only clears a bit. A block is removed when its last value is released. When unused values take more
+ * than half of a block, it is called sparse, and is later purged: rewritten without them. All of this depends only on
+ * the log, so all nodes have the same blocks.
  */
 export class ValueBlocks {
   /** The size of the blocks that were rewritten since the last `flush`. */
   changedBytes = 0;
   readonly #items: StateItems;
-  /** The fields of each `Usage` in a row, by the number of their item. */
+  /** The content of each `values-used/N` item, by N: the `Usage` triples of its blocks, flattened into one array. */
   readonly #usageItems = new Map<number, number[]>();
   readonly #changedUsageItems = new Set<number>();
-  /** The blocks that have become sparse, the oldest first. Some may have been removed or purged since. */
+  /**
+   * The blocks to purge, because most of their content is unused, oldest first. Some may have been removed or purged
+   * since they were queued.
+   */
   readonly #sparseBlocks = new TinyQueue<number>();
   #openBlock = 0;
-  /** The size of the values that are stored, but no longer used. */
+  /** The total size of the values that were released, but are still stored in their blocks. */
   #unusedBytes = 0;
   #thinBlockCount = 0;
 
@@ -142,20 +159,27 @@ export class ValueBlocks {
     }
   }
 
-  /** About the space that `purge` would free. One thin block may be the open one, which stays. */
+  /**
+   * An estimate of the bytes that `purge` would free: the unused values, and the padding of nearly empty (thin) blocks.
+   * One thin block is not counted, because it may be the open block, which stays.
+   */
   get wastedBytes(): number {
     return this.#unusedBytes + THIN_BLOCK_BYTES * Math.max(0, this.#thinBlockCount - 1);
   }
 
-  /** Stores a value of about this size. */
+  /** Appends a value to the open block, and returns its id. `bytes` is the value's estimated size. */
   add(value: Json, bytes: number): ValueId {
     this.#purgeSparseBlocks(PURGE_FACTOR * this.#makeSpace(bytes));
-    // The disk can read a string of bytes without the rest of its block.
+    // Store the value as the bytes of its JSON text, because the disk can read a byte string without the rest of its
+    // block. A value that has a block to itself does not need that.
     const isJson = bytes <= BLOCK_LIMITS.bytes && !(typeof value === 'string' && isBytes(value));
     return this.#append(isJson ? toJsonBytes(value) : value, bytes) + Number(isJson);
   }
 
-  /** Records that neither a key nor the history refers to a value any more. It reads nothing, unless that has moved. */
+  /**
+   * Marks a value as unused, because neither a key nor the key history refers to it any more. This reads no block,
+   * unless the value has moved.
+   */
   release(id: ValueId, bytes: number): void {
     const block = blockOf(id);
     const [usedSlots, usedBytes, unusedBytes] = this.#usageOf(block);
@@ -169,10 +193,11 @@ export class ValueBlocks {
   }
 
   /**
-   * Removes all unused values from some blocks, from the block `from` on. The values of a thin block move to the open
-   * one, where they share the pages of the database with others.
-   * @param reserve takes the size of each rewritten block, and returns whether there is space for it
-   * @returns the block at which to continue; null after the last one
+   * Frees disk space by rewriting blocks without their unused values, starting at the block `from`. It also moves the
+   * values of nearly empty (thin) blocks to the open block, where they share database pages with other values. One call
+   * handles only a limited amount of data.
+   * @param reserve called with the size of each block to rewrite; returns whether the disk has space for it
+   * @returns the block at which the next call should continue; null after the last block
    */
   *purge(from: number, reserve: (bytes: number) => boolean): Sliced<number | null> {
     let rewrittenBytes = 0;
@@ -184,7 +209,7 @@ export class ValueBlocks {
       if (unusedBytes === 0 && !mustMove) continue;
       if (rewrittenBytes >= MAX_REWRITTEN_BYTES) return block;
       const values = this.#readUsedValues(block);
-      // The UTF-8 of a value may be several times the size that `Usage` counts.
+      // Measure the stored values, because their UTF-8 bytes may be several times the size that `Usage` records.
       const bytes = estimateSize(values);
       if (!reserve(bytes)) return block;
       if (mustMove) this.#moveValues(block, values);
@@ -203,7 +228,7 @@ export class ValueBlocks {
     }
   }
 
-  /** Writes the changes of usage to the replicated state. Call it before a checkpoint. */
+  /** Writes the changed occupancy (`Usage`) of blocks to the replicated state. Call it before a checkpoint. */
   flush(): void {
     for (const number of this.#changedUsageItems) {
       const fields = this.#usageItems.get(number)!;
@@ -271,8 +296,9 @@ export class ValueBlocks {
   }
 
   /**
-   * Opens the next block unless a value of this size fits into the open one.
-   * @returns the size of the block that it has closed, or 0
+   * Makes room for a value of this size: if it does not fit into the open block, this closes that block and opens a new
+   * one.
+   * @returns the size of the block that was closed, or 0
    */
   #makeSpace(bytes: number): number {
     const [, usedBytes, unusedBytes] = this.#usageOf(this.#openBlock);
@@ -283,7 +309,9 @@ export class ValueBlocks {
     return usedBytes + unusedBytes;
   }
 
-  /** Adds to the open block, and returns the id without its mark for JSON. */
+  /**
+   * Appends a value in its stored form to the open block. Returns its id, in which the caller sets the bit for JSON.
+   */
   #append(stored: Json, bytes: number): ValueId {
     const block = this.#openBlock;
     const values = this.#readBlock(block);
@@ -295,7 +323,10 @@ export class ValueBlocks {
     return toValueId(block, slot);
   }
 
-  /** Moves the used values of a thin block to the open one, and leaves their new ids in their first blocks. */
+  /**
+   * Moves the used values of a nearly empty block to the open block. The slot where each value was first written keeps
+   * a pointer to its new address, so that its original id stays valid.
+   */
   #moveValues(block: number, values: BlockItem): void {
     const newIds = (values as readonly Bytes[]).map((stored, slot) => {
       if (stored === '') return '';
@@ -328,8 +359,9 @@ export class ValueBlocks {
   }
 
   /**
-   * Returns the id from which the value at this place has moved; undefined if it has not. A client's value may also
-   * begin with digits, but no block refers to its place.
+   * Returns the original id of the value stored at `id` if it has moved there, and otherwise undefined. A moved value
+   * begins with its original id. A client's value may begin with digits too, so this also checks that the original slot
+   * points back to `id`.
    */
   #findFirstId(id: ValueId, stored: Bytes): ValueId | undefined {
     const firstId = Number(stored.slice(0, FIRST_ID_DIGITS));
@@ -337,7 +369,10 @@ export class ValueBlocks {
     return this.#readBlock(blockOf(firstId))[slotOf(firstId)] === id ? firstId : undefined;
   }
 
-  /** A value that has moved counts with its stored length, because only its key knows its size. */
+  /**
+   * Returns the size with which a moved value counts in its new block's `Usage`. This is its stored length, because the
+   * size that `add` was given is recorded only with its key.
+   */
   #measureMoved(newId: ValueId): number {
     return readMoved(this.#items, newId).length;
   }
@@ -362,7 +397,10 @@ export class ValueBlocks {
     this.#items.set(OPEN_BLOCK_ITEM, [0, this.#openBlock] satisfies OpenBlockItem);
   }
 
-  /** Frees about this many bytes. So new values never make the blocks more than twice as large as the used ones. */
+  /**
+   * Rewrites blocks that hold mostly unused values, until about `wantedBytes` are freed. `add` calls this as blocks
+   * fill up, so that new values never make the blocks more than twice as large as the values in use.
+   */
   #purgeSparseBlocks(wantedBytes: number): void {
     const targetBytes = this.#unusedBytes - wantedBytes;
     while (this.#unusedBytes > targetBytes && this.#sparseBlocks.length > 0) {
@@ -427,7 +465,7 @@ function isThin([, usedBytes]: Usage): boolean {
   return usedBytes > 0 && usedBytes < THIN_BLOCK_BYTES;
 }
 
-/** Whether a block has only the new ids of its values. */
+/** Whether all used values of a block have moved to other blocks, so that it holds only pointers to them. */
 function hasMoved([usedSlots, usedBytes]: Usage): boolean {
   return usedSlots !== 0 && usedBytes === 0;
 }
