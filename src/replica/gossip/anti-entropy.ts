@@ -11,10 +11,10 @@ import { formatLanes } from './digest-trie.ts';
 import { type Items, readPackedItem } from './items.ts';
 
 /**
- * Anti-entropy with a Merkle tree: finds the items in which two nodes differ, without listing all items. One node sends
- * its root digest. If the peer's differs, the peer responds with the digests of sixteen subranges. Both descend into the
- * ranges that differ, until a range is small enough to list its items. From that list, a node knows which items to send
- * and which to request.
+ * This file implements anti-entropy with a Merkle tree, which finds the items in which two nodes differ without listing
+ * all items. One node sends its root digest. If the peer's differs, the peer responds with the digests of sixteen
+ * subranges. Both descend into the ranges that differ, until a range is small enough to list its items. From that list,
+ * a node knows which items to send and which to request.
  *
  * A reply depends only on the request and on the items, so the replying node keeps no state.
  */
@@ -28,22 +28,27 @@ export const MESSAGE_BYTES = 256 * 1024;
 
 const MAX_UTF8_BYTES_PER_UNIT = 3;
 
-/** After this many rounds that did not fit into their messages, a sync continues with the subranges, one by one. */
+/**
+ * The number of anti-entropy rounds on one range of items that may be cut short by the message size limit. After that
+ * many, the sync splits the range into its 16 subranges, and compares them one at a time.
+ */
 const MAX_TRUNCATED_ROUNDS = 16;
 
 /**
- * A comparison of all items with one peer, which takes one round unless the nodes differ widely. When it is complete,
- * each node has every item that the other had at its start. It never returns to a finished range, so it also ends while
- * clients write faster than one round can compare.
+ * Tracks one sync: a full anti-entropy comparison of this node's items with those of one peer. When it is complete,
+ * each node has every item that the other had when it began.
+ *
+ * A sync takes one round, unless the nodes differ widely and it has to proceed range by range. It never returns to a
+ * finished range, so it ends even if clients write faster than one round can compare.
  */
 export class PeerSync {
-  /** This node's clock at the start. */
+  /** This node's version vector over all keys (see `NodeClock`) when the sync began. */
   readonly clock: VersionVector;
-  /** The monotonic time of the start. */
+  /** The monotonic time at which the sync began. */
   readonly startedAtMs: number;
-  /** The peer's summary at the start; null until its first response. */
+  /** The state that the peer reported in its first response, including its version vector; null until then. */
   peerSummary: Summary | null = null;
-  /** The ranges that remain. The last one is the current one. */
+  /** The hash ranges that are still to be compared, as a stack whose last element is the current range. */
   readonly #ranges: Prefix[] = [''];
   #truncatedRounds = 0;
 
@@ -52,7 +57,7 @@ export class PeerSync {
     this.clock = clock;
   }
 
-  /** The range of the next round. */
+  /** The range of items that the next round compares, as a hexadecimal prefix of their hashes; '' for all items. */
   get range(): Prefix {
     return this.#ranges.at(-1) ?? '';
   }
@@ -98,7 +103,7 @@ class MessageDraft {
   readonly #ranges: RangeDigests[] = [];
   readonly #lists: RangeList[] = [];
   #bytes = 0;
-  /** The size of the items that were read, and did not fit. */
+  /** The total size of the items that were read for this message, but did not fit into it. */
   #omittedBytes = 0;
   #isTruncated = false;
 
@@ -122,7 +127,7 @@ class MessageDraft {
   /** Adds an item to the message. Returns false if the message is full. */
   addItem(id: string): boolean {
     if (this.#addedItems.has(id) || this.#items.isSyncStopped(id)) return true;
-    // A request can name thousands of items, and each costs a read of the disk.
+    // Stop reading items once the message is clearly full. A request can name thousands, and each costs a disk read.
     if (this.#omittedBytes > MESSAGE_BYTES) return false;
     const text = this.#items.text(id);
     if (text === null) return true;

@@ -4,19 +4,23 @@ import { canonical, sameJson } from '../../../machines/json.ts';
 import { type Lineage, NO_LINEAGE } from '../../../machines/register/lineage.ts';
 import { formatLanes, hashItem } from './digest-trie.ts';
 
-/** The metadata of a node that has not met its cluster yet. */
+/** Creates the initial cluster metadata of a new node: the configured members, and no cluster id yet. */
 export function createMetadata(members: readonly string[]): Metadata {
   return { id: null, memberships: vectorOf(members.map((name) => [name, 1])), lineage: NO_LINEAGE };
 }
 
-/** The names of the current members, in ascending order. */
+/**
+ * Lists the names of the current members, in ascending order. The metadata counts how often each node was added or
+ * removed, so a node with an odd count is a member.
+ */
 export function listCurrentMembers({ memberships }: Pick<Metadata, 'memberships'>): string[] {
   return memberships.filter(([, changeCount]) => changeCount % 2 === 1).map(([name]) => name);
 }
 
 /**
- * A node's copy of the metadata of its cluster. The metadata only grows, so copies converge in any order of merges.
- * Hello messages carry all of it, and other messages its digest.
+ * A node's copy of its cluster's metadata: the id, the members, the restart history (lineage) and the signing keys. The
+ * metadata only grows, like a CRDT, so the copies converge in any order of merges. Hello messages carry all of it, and
+ * other messages only its digest.
  */
 export class ClusterMetadata {
   #metadata: Metadata;
@@ -43,7 +47,9 @@ export class ClusterMetadata {
     return this.#members;
   }
 
-  /** Whether this node has the cluster's signing key, which is named after the cluster's id. */
+  /**
+   * Whether this node has the key with which its cluster signs causal contexts. It is stored under the cluster's id.
+   */
   get hasClusterKey(): boolean {
     const { id, signingKeys = {} } = this.#metadata;
     return id !== null && Object.hasOwn(signingKeys, id);
@@ -54,7 +60,10 @@ export class ClusterMetadata {
     return this.#metadata.memberships.some(([name]) => name === node);
   }
 
-  /** Whether this metadata belongs to another cluster. Two nodes without a cluster id must name the same members. */
+  /**
+   * Whether a peer's metadata belongs to another cluster. That is so if both nodes have cluster ids and these differ,
+   * or if neither has one yet and their members differ.
+   */
   isForeign({ id, memberships }: Metadata): boolean {
     const ownMetadata = this.#metadata;
     if (id === null && ownMetadata.id === null) return !sameJson(memberships, ownMetadata.memberships);
@@ -64,7 +73,8 @@ export class ClusterMetadata {
   /** Merges the metadata of a node of the same cluster. */
   merge(other: Metadata): void {
     const ownMetadata = this.#metadata;
-    // A node without a cluster id has its members only from its options, which do not change an existing cluster.
+    // If only one node has a cluster id, take its members. The other node's list comes only from its start-up options,
+    // which must not change an existing cluster.
     const bootstrapped = ownMetadata.id === null ? other : ownMetadata;
     this.#update({
       id: bootstrapped.id,
@@ -86,7 +96,10 @@ export class ClusterMetadata {
     this.#update({ ...this.#metadata, ...mergeSigningKeys(this.#metadata.signingKeys, { [name]: key }) });
   }
 
-  /** Records the position from which an incarnation of this node continues. */
+  /**
+   * Adds a run (incarnation) of this node to the lineage. `parent` is the last write event of the earlier run whose
+   * data it started with.
+   */
   addIncarnation(incarnation: string, parent: VectorEntry): void {
     this.#update({ ...this.#metadata, lineage: { ...this.#metadata.lineage, [incarnation]: parent } });
   }
@@ -112,7 +125,7 @@ function mergeLineages(ownLineage: Lineage, other: Lineage): Lineage {
   return Object.keys(other).length === 0 ? ownLineage : { ...other, ...ownLineage };
 }
 
-/** Of two keys with one name, the greater stays, so that all copies converge. */
+/** Merges two sets of signing keys. If both have a key of the same name, the greater wins, so that all nodes agree. */
 function mergeSigningKeys(own: SigningKeys = {}, other: SigningKeys = {}): Pick<Metadata, 'signingKeys'> {
   const ascending = [own, other].flatMap(Object.entries).sort(([, a], [, b]) => (a < b ? -1 : 1));
   return ascending.length === 0 ? {} : { signingKeys: Object.fromEntries(ascending) };

@@ -94,7 +94,10 @@ export class ConflictRegisters {
     return { ...this.#identity, lineage: this.#gossip.metadata.value.lineage };
   }
 
-  /** Issues an event for a last-writer-wins write, from the same sequence as the events of versions. */
+  /**
+   * Returns a new event (a unique pair of writer and counter) that identifies a last-writer-wins write. It uses the
+   * same counter as the writes with version vectors, so that one node clock covers both.
+   */
   issueEvent(): VectorEntry {
     const event = [ownActor(this.#owner, 1), this.#identity.floor + 1] as const;
     this.#advanceCounter();
@@ -212,7 +215,8 @@ export class ConflictRegisters {
     name: string,
     { type }: EventFromLogic<SiblingsMachine>,
   ): SnapshotFrom<SiblingsMachine> {
-    // A merge starts from the stored versions, so that it also stores what the lineage has changed.
+    // Only a read starts from `currentVersions`, which omits the versions that newly learnt lineage makes obsolete.
+    // Other events start from the stored versions, so that a merge detects that difference and stores it.
     const versions =
       type === 'versions.read' ? this.#gossip.currentVersions(name) : this.#gossip.items.versions(name);
     if (versions === NO_VERSIONS) return noVersions;

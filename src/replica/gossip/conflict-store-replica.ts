@@ -34,11 +34,17 @@ type VersionWrite = { readonly key: Json; readonly value: Json; readonly context
 type EntryChange = Extract<StoreOperation, { type: 'kv_write' | 'kv_delete' }>;
 type WriteReplyType = Extract<StoreOutcome, { type: 'versioned' }>['reply'];
 
-/** A single node never removes a tombstone with a higher counter, because new counters would have to start above it. */
+/**
+ * The highest version counter that a tombstone may have if a single-node cluster is to garbage-collect it. After the
+ * removal, all new counters must start above the tombstone's, so a huge one would use up the range of counters.
+ */
 const MAX_DROPPED_COUNTER = 2 ** 40;
 /** How long an anti-entropy round waits for the peer's reply, as a multiple of the gossip interval. */
 const REPLY_TIMEOUT_INTERVALS = 4;
-/** On a network, a round waits at least this long. With a short interval, a busy peer would otherwise never be in time. */
+/**
+ * The minimum time that a node of `actorum serve` waits for a reply in an anti-entropy round. Without it, a short
+ * gossip interval would make the timeout too short for a busy peer.
+ */
 const MIN_REPLY_TIMEOUT_MS = 2000;
 /** The delay before the first message to a peer. Under Maelstrom, a message to a node that has not started is an error. */
 const START_DELAY_MS = 500;
@@ -80,19 +86,22 @@ export class ConflictStoreReplica implements Replica {
   #onDrained: (() => void) | null = null;
   /** The number of client responses that are waiting for a disk sync. */
   #waitingResponseCount = 0;
-  /** The metadata that survives restarts (node id, epoch, timestamps), as of start-up. This copy is never updated. */
+  /** The stored metadata (epoch, counters, timestamps, cluster id) as of start-up. This copy is never updated. */
   readonly #initialCounters: StoreCounters;
   readonly #nodeId: string;
   readonly #incarnationId: string;
   readonly #secret: string | undefined;
   readonly #deletedWrites: DeletedWrites;
-  /** The position after the latest event that this directory has issued; null before the first. */
+  /** The latest write event (incarnation and counter) issued from this data directory; null before the first write. */
   #latestEvent: VectorEntry | null;
-  /** Whether this incarnation has issued a write event. */
+  /** Whether this run of the node has accepted a write, and so has recorded itself in the lineage. */
   #hasWritten = false;
-  /** Whether this node has ever caught up with its current directory. */
+  /** Whether this node has caught up with its cluster at least once since it started empty or became a member. */
   #isFilled: boolean;
-  /** Whether this node has caught up since it started or became a member, and whether its disk says so. */
+  /**
+   * The progress of catching up with the peers since this node started or became a member: `open` while it is behind,
+   * `saving` while it records on disk that it has caught up, and then `done`.
+   */
   #catchUpState: 'open' | 'saving' | 'done' = 'open';
   readonly #registers: ConflictRegisters;
   /** The mode for `kv_read`, `kv_write` and `kv_delete`. The `vv_` operations always use version vectors. */
@@ -242,15 +251,17 @@ export class ConflictStoreReplica implements Replica {
       outcome: isFull ? OVERLOADED_ERROR : this.execute(request),
       index: null,
     }));
-    // One of these requests may have read a damaged record.
+    // Fail the whole batch if the disk has failed, because one of these requests may have read a corrupt record.
     if (this.#failure !== null) return this.#failResponses(responses, this.#failure);
     this.#waitingResponseCount += responses.length;
     this.#send({ responses });
   }
 
   /**
-   * Waits until at least two nodes have the present state of a key on disk. Call it between a write and `endTurn`.
-   * @param done called with the number of nodes that are known to have it, which is too low after a timeout
+   * Waits until `request.copies` nodes, at least two, have the current state of a key on disk. Call it between a write
+   * and `endTurn`.
+   * @param done called with the number of nodes that are known to have it. After a timeout, that is fewer than
+   * requested
    */
   awaitCopies(mode: Mode, name: string, request: CopyRequest, done: (copies: number) => void): void {
     this.#gossip.receipts.wait(itemId(mode, name), request, done);
@@ -298,13 +309,18 @@ export class ConflictStoreReplica implements Replica {
   }
 
   /**
-   * Whether the node tracks write events. It must if it has a directory, which an old copy can replace, and has peers.
+   * Whether this node identifies each write by an event, and keeps a node clock of the events that it has merged. A
+   * node with a data directory and peers must do so, to recognize deleted writes after a start from an old copy of a
+   * directory.
    */
   get #tracksEvents(): boolean {
     return this.#journal !== null && !this.isAlone;
   }
 
-  /** The number of nodes that share the size limit of a key. A single node that can get peers counts as two. */
+  /**
+   * The number of nodes among which the size limit of a key's siblings is divided. A single node of `actorum serve`
+   * counts as two, because it may get peers later.
+   */
   get #nodeCount(): number {
     return this.isAlone ? 1 : Math.max(2, this.metadata.members.length);
   }
@@ -313,14 +329,14 @@ export class ConflictStoreReplica implements Replica {
     return this.#gossip.metadata;
   }
 
-  /** Whether the node clock includes an event. */
+  /** Whether this node has merged the write with this event, according to its node clock. */
   hasSeen(event: VectorEntry): boolean {
     return this.#gossip.clock.hasSeen(event);
   }
 
   /**
-   * Returns the events of a session after a write: those of its token that the write does not include, and the write.
-   * Call it right after the write, because a later one takes its place.
+   * Adds this node's latest write to the events of a session token, and drops the events that this write implies. Call
+   * it right after the session's write, before any other write becomes the latest.
    */
   addLatestWrite(events: VersionVector): VersionVector {
     const latest = this.#latestEvent;
@@ -332,7 +348,7 @@ export class ConflictStoreReplica implements Replica {
     return this.#gossip.progress;
   }
 
-  /** Whether this node has caught up. Only a node with a disk keeps track of that. */
+  /** Reports whether this node has caught up with its cluster, or why not. Only a node with a disk tracks this. */
   get readiness(): Readiness {
     const { members, value } = this.metadata;
     const { foreignNodes } = this.#gossip;
@@ -341,11 +357,12 @@ export class ConflictStoreReplica implements Replica {
     if (this.#catchUpState === 'done') return { state: 'ready' };
     const readiness = assessCatchUp(this.#isFilled, this.peers);
     if (readiness.state !== 'ready') return readiness;
-    // The node still needs the cluster id from the first member, or a sync of its own disk.
+    // The node has synced with its peers, but still waits for the first member to choose the cluster id, or for its own
+    // disk to record that it has caught up.
     return { state: 'syncing', peers: value.id === null ? members.slice(0, 1) : [], total: 0 };
   }
 
-  /** Starts a new sync with every peer at once. `peers` shows when each is complete. */
+  /** Starts a new full sync with every peer immediately. `peers` shows when each is complete. */
   resync(): void {
     this.#gossip.resync();
   }
@@ -354,7 +371,8 @@ export class ConflictStoreReplica implements Replica {
     const { metadata } = this;
     if (!metadata.members.includes(this.#nodeId)) return;
     if (assessCatchUp(this.#isFilled, this.peers).state !== 'ready') return;
-    // The node has met all members, and none has a cluster id. Only the first may choose one, so that there is only one.
+    // A new cluster gets its id here, after this node has synced with its peers without learning one. Only the first
+    // member may choose the id, so that there cannot be two.
     if (metadata.members[0] === this.#nodeId) this.#foundCluster();
     if (metadata.value.id === null) return;
     this.#setFilled(true);
@@ -364,7 +382,10 @@ export class ConflictStoreReplica implements Replica {
     });
   }
 
-  /** Gives the cluster an id and a signing key, unless it has them. A peer that learns the id already has the key. */
+  /**
+   * Gives the cluster an id and a signing key, unless it has them. The key is added first, so that every peer that
+   * learns the id also has the key.
+   */
   #foundCluster(): void {
     const { id, signingKeys } = this.metadata.value;
     const name = id ?? this.#incarnationId;
@@ -382,19 +403,22 @@ export class ConflictStoreReplica implements Replica {
   #persistMetadata(after: Metadata, before: Metadata): void {
     this.#journal?.recordMetadata(after, before);
     if (countOf(after.memberships, this.#nodeId) === countOf(before.memberships, this.#nodeId)) return;
-    // This node was added or removed. Peers send no writes to a node while it is not a member.
+    // This node was added or removed, so it must catch up again: peers send it no writes while it is not a member.
     this.#setFilled(false);
     this.#catchUpState = 'open';
     this.resync();
   }
 
-  /** The position from which this incarnation continues; null if its directory has issued no event. */
+  /** The last write event that an earlier run issued from this data directory; null if there was none. */
   get #parentPosition(): VectorEntry | null {
     const { life, floor } = this.#initialCounters;
     return life === null || floor === 0 ? null : [`${this.#nodeId}@${life}`, floor];
   }
 
-  /** Adds this incarnation to the lineage, before its first event. A start without writes leaves no record. */
+  /**
+   * Records this run of the node in the lineage, as the successor of the directory's previous run. This happens just
+   * before its first write, so that restarts without writes do not make the lineage grow.
+   */
   #beginWriting(): void {
     if (this.#hasWritten || !this.#tracksEvents) return;
     this.#hasWritten = true;
@@ -413,7 +437,7 @@ export class ConflictStoreReplica implements Replica {
     return this.#gossip.currentVersions(name);
   }
 
-  /** The shortest context that covers the versions of a key, as `versions` has just returned them. */
+  /** Returns the shortest causal context that covers a key's versions. Pass it a fresh result of `versions`. */
   contextOf(versions: Versions): VersionVector {
     return contextOf(versions, this.metadata.value.lineage, (event) => this.hasSeen(event));
   }
@@ -428,7 +452,7 @@ export class ConflictStoreReplica implements Replica {
     return this.#outputQueue.isDurable(this.#journal?.latestSync ?? 0);
   }
 
-  /** The estimated heap that the keys take. */
+  /** The estimated heap memory, in bytes, that the indexes of all keys take. */
   get keyBytes(): number {
     return this.#gossip.items.keyBytes;
   }
@@ -455,11 +479,15 @@ export class ConflictStoreReplica implements Replica {
     if (item !== received) this.#gossip.pushCorrection(buildItemId(item));
   }
 
-  /** Whether this node agrees to the removal of a tombstone that is old enough. */
+  /**
+   * Whether this node agrees to garbage-collect a tombstone whose grace period has passed. It agrees only if new writes
+   * to the key will still be ordered after the deletion, and if it can still recognize the deleted writes.
+   */
   #mayDrop(item: Item): boolean {
     if (item.kind === 'lww') return this.#ports.wallMs() / 1000 > item.entry.ts;
     if (this.isAlone) return item.versions.every(({ count }) => count <= MAX_DROPPED_COUNTER);
-    // Afterwards only the clock shows that these events were deleted.
+    // Keep the tombstone until the node clock includes its events. After the removal, only the clock shows that those
+    // writes were deleted.
     return !this.#tracksEvents || item.versions.every((slot) => this.hasSeen(eventOf(slot)));
   }
 
@@ -516,10 +544,11 @@ export class ConflictStoreReplica implements Replica {
     if (!this.#tracksEvents) this.#registers.put(name, { ts, deleted, value });
     else {
       this.#beginWriting();
-      // A tombstone stores no event, but a session token must include the deletion.
+      // Issue an event even for a deletion, whose tombstone does not store it, because a session token must name it.
       const event = this.#registers.issueEvent();
       this.#registers.put(name, deleted ? { ts, deleted, value } : { ts, deleted, value, event });
-      // If the write has lost to a later timestamp, a peer must get the winner with this event.
+      // Push the key's entry even if this write has lost to a later timestamp and changed nothing. A peer that learns
+      // of this write's event must also have the winning entry.
       this.#gossip.pushShared(itemId('lww', name));
     }
     return { type: 'stamped', reply, ts };
@@ -562,7 +591,10 @@ export class ConflictStoreReplica implements Replica {
     return { type: 'versioned', reply, vc };
   }
 
-  /** A node with the cluster's key accepts only signed contexts. They name real writers, so they need no limit. */
+  /**
+   * Returns an error if a write's causal context names too many unknown writers, and otherwise null. A node with the
+   * cluster's signing key skips the check: it accepts only signed contexts, which cannot name made-up writers.
+   */
   #checkContext(versions: Versions, context: VersionVector): NodeOutcome | null {
     return this.metadata.hasClusterKey ? null : checkContextLimit(versions, context, this.#nodeCount);
   }

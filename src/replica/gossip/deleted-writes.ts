@@ -8,19 +8,20 @@ import type { Timestamps } from './item-journal.ts';
 
 type ItemOf<Kind> = Extract<Item, { kind: Kind }>;
 
-/** After a warning, further keys are only counted for this long. */
+/** The minimum time between two warnings with the same text. Further keys in that time are reported as one count. */
 const WARNING_INTERVAL_MS = 1000;
 
 /**
- * Recognizes deleted writes whose tombstones have been removed. They come from a peer that was restored from an old
- * copy of its directory, or that was not a member for some time.
+ * Keeps deleted values from coming back after their tombstones were garbage-collected. Such values come from a peer
+ * that was restored from an old copy of its directory, or that was not a member for some time. If the node clock
+ * includes a write that this node no longer holds, that write was overwritten or deleted.
  */
 export class DeletedWrites {
   readonly #gossip: Gossip;
   readonly #timestamps: Timestamps;
   readonly #timers: Timers;
   readonly #warn: (text: string) => void;
-  /** For each recent warning, the number of further keys that it concerns. */
+  /** Maps the text of each recent warning to the number of further keys for which it was suppressed. */
   readonly #suppressedKeyCounts = new Map<string, number>();
 
   constructor(gossip: Gossip, timestamps: Timestamps, timers: Timers, warn: (text: string) => void) {
@@ -30,7 +31,10 @@ export class DeletedWrites {
     this.#warn = warn;
   }
 
-  /** Replaces the deleted writes in a peer's item with new tombstones. Returns the item itself if it has none. */
+  /**
+   * Checks an item from a peer, and returns a copy in which writes that were already deleted are tombstones again.
+   * Returns the item itself if it contains no such writes.
+   */
   filter(item: Item, from: string): Item {
     const filtered = item.kind === 'lww' ? this.#filterEntry(item, from) : this.#filterVersions(item);
     if (filtered !== item)
@@ -43,7 +47,8 @@ export class DeletedWrites {
     const seenSlots = item.versions.filter((slot) => slot.version !== null && clock.hasSeen(eventOf(slot)));
     if (seenSlots.length === 0) return item;
     const merged = merge(items.versions(item.name), seenSlots, metadata.value.lineage);
-    // A merge keeps a slot of its second argument only if the first knows nothing of that event.
+    // This node has merged all of `seenSlots` before. If one survives a merge with the stored versions, those have no
+    // trace of it any more, so it was deleted and its tombstone was collected.
     const deletedSlots = new Set(seenSlots.filter((slot) => merged.includes(slot)));
     if (deletedSlots.size === 0) return item;
     return {
@@ -61,7 +66,8 @@ export class DeletedWrites {
       if (ownEntry !== null && compareEntries(entry, ownEntry) <= 0) return item;
       return { ...item, entry: { ts: entry.ts, deleted: true, value: null } };
     }
-    // The clock never includes the last writes of a lost disk. This may be the only copy of such a write, so it stays.
+    // The clock does not include this write, so keep it, and only warn if it may have been deleted. It could be one of
+    // the last writes of a node that has lost its disk, which no clock ever includes, and this may be its only copy.
     if (entry.ts <= (this.#timestamps.removedTs ?? -1) && items.entry(name) === null) {
       this.#warnThrottled(
         `${from} had values that are older than a removed tombstone, and may have been deleted before`,

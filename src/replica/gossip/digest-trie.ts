@@ -2,9 +2,9 @@ import { invariant } from '../../../machines/assert.ts';
 import { fmix32, hash } from '../../util/hash.ts';
 
 /**
- * Hashing for anti-entropy, based on cyrb53 (bryc, public domain). A hash is a pair of 32-bit halves, called lanes.
- * Lanes are signed, because V8 can store signed 32-bit integers without allocating. The hash is not cryptographic: it
- * assumes that replicas trust each other.
+ * This part of the file hashes items for anti-entropy, with a function based on cyrb53 (bryc, public domain). A hash is
+ * a pair of 32-bit halves, called lanes. Lanes are signed, because V8 can store signed 32-bit integers without
+ * allocating. The hash is not cryptographic: it assumes that replicas trust each other.
  */
 
 /** A 64-bit hash as two 32-bit lanes. A digest is the lane-wise sum of such hashes. */
@@ -68,14 +68,16 @@ const SLOTS_PER_ITEM = 4;
 const ID_SLOT = 1;
 const HIGH_SLOT = 2;
 const LOW_SLOT = 3;
-/** A position has eight hexadecimal digits, one for each level of the trie. */
+/** The maximum depth of the trie. A position has eight hexadecimal digits, and each level uses one of them. */
 const MAX_DEPTH = 8;
 
 type Leaf = {
   readonly isLeaf: true;
   high: number;
   low: number;
-  /** The position, the id and the hash of each item. */
+  /**
+   * The leaf's items in one flat array, with four slots for each: its position, its id and the two lanes of its hash.
+   */
   readonly slots: (number | string)[];
 };
 

@@ -40,12 +40,15 @@ const stepper = createStepper(gossipMachine);
 
 /** A peer is unreachable if it has sent nothing for this long, or for two reply timeouts if that is longer. */
 const UNREACHABLE_AFTER_MS = 5000;
-/** With a reply timeout of a second, a full message then fits through a link of 8 kB/s. */
+/**
+ * The maximum factor by which the reply timeout grows for a peer on a slow link. With a timeout of one second, this
+ * lets a full message pass through a link of 8 kB/s.
+ */
 const MAX_PATIENCE = 32;
-/** How long a node that has just started waits for the first message of a peer. */
+/** The time after start-up at which a peer that has not sent any message yet counts as unreachable. */
 const FIRST_CONTACT_TIMEOUT_MS = 1500;
 
-/** How long a write waits for receipts before its item is pushed again. */
+/** How long a write that needs copies on other nodes waits for their confirmations before it is pushed again. */
 const PUSH_RETRY_MS = 500;
 
 /** The settings and callbacks that `Gossip` needs from its replica. */
@@ -69,12 +72,15 @@ export type GossipDependencies = {
   nowMs(): number;
   /** Milliseconds since 1970. */
   wallMs(): number;
-  /** The parts of this node's summary that its replica keeps. */
+  /**
+   * Returns the replica's part of the state that this node reports in anti-entropy responses: whether it has ever
+   * caught up, and the highest timestamp of a garbage-collected tombstone.
+   */
   summarize(): Pick<Summary, 'isFilled' | 'removedTs'>;
   hasRoomFor(growth: Growth): boolean;
-  /** Called when this node has merged every item that a peer had at the time of this summary. */
+  /** Called when a full sync with a peer is complete, with the state that the peer reported for that sync. */
   onSync(summary: Pick<Summary, 'removedTs'>): void;
-  /** Whether this node agrees to the removal of a tombstone that is old enough. */
+  /** Returns whether this node agrees to garbage-collect a tombstone whose grace period has passed. */
   mayDrop(item: Item): boolean;
   /**
    * Merges an item received from a peer into the local state. Must call `Gossip.storeItem` if that changes the item.
@@ -88,13 +94,13 @@ export type GossipDependencies = {
   /** Called when the cluster's metadata or this node's clock changes. The replica must persist the new value. */
   onMetadata(after: Metadata, before: Metadata): void;
   onClock(clock: VersionVector): void;
-  /** Called once for each start of a node of another cluster that contacts this one. */
+  /** Called when a node of another cluster contacts this one, but only once for each run of that node. */
   onForeignNode(name: string, metadata: Metadata): void;
   /** Flushes pending messages and disk writes. Called after a timer has fired. */
   endTurn(): void;
 };
 
-/** The state with which a node starts. */
+/** The items, the cluster metadata and the node clock with which a node starts: from its disk, or empty. */
 type InitialState = { readonly items: Items; readonly metadata: Metadata; readonly clock: VersionVector };
 
 type Peer = {
@@ -103,31 +109,36 @@ type Peer = {
   readonly actor: ChartActor<typeof gossipMachine>;
   /** The epoch (restart number) of every node, as last reported by this peer. */
   epochView: readonly number[];
-  /** The digest of the metadata that this node last merged from the peer. */
+  /** The digest of the cluster metadata in the peer's latest hello message, which this node has merged. */
   mergedDigest: string | null;
   /** The time at which the peer's latest message was accepted; null before the first. */
   lastHeardMs: number | null;
-  /** The range of the peer's latest events that have arrived in pushes without a gap. */
+  /**
+   * The unbroken range of the peer's write events that its most recent pushes have delivered; null before the first.
+   */
   pushedRange: EventRange | null;
-  /** The sync that is in progress. */
+  /** The full anti-entropy sync with this peer that is in progress; null if there is none. */
   sync: PeerSync | null;
   /** The time at which the latest complete sync started. */
   syncedAtMs: number;
-  /** Whether this node needs a complete sync as soon as possible. */
+  /** Whether the next anti-entropy round with this peer should start at once, instead of after the usual interval. */
   needsUrgentSync: boolean;
   synced: PeerProgress['synced'];
   size: number;
-  /** When a comparison that either node had started was last complete. */
+  /** The monotonic time at which the two nodes last completed a comparison of all items, whichever had started it. */
   comparedMs: number;
-  /** The wall clock at the start of this node's latest round. */
+  /** This node's wall-clock time when it began its latest round with the peer, for estimating the clock skew. */
   openedWallMs: number;
   clockSkewMs: number;
   space: PeerProgress['space'];
-  /** Whether this node has declined an item in its latest round with the peer. */
+  /** Whether this node, for lack of space, has refused an item from the peer's response. It then skips one round. */
   wasDeclined: boolean;
-  /** The multiple of the reply timeout that this peer gets. It doubles after a late response, until a sync is complete. */
+  /**
+   * The factor by which the reply timeout for this peer is extended. It doubles whenever a response arrives after its
+   * timeout, and returns to 1 when a sync is complete.
+   */
   patience: number;
-  /** The first request that has timed out with the present patience, if there is one. */
+  /** The earliest request to this peer that has timed out, until a response to it or to a later one arrives. */
   timedOut: { readonly round: number; readonly step: number } | null;
 };
 
@@ -146,19 +157,19 @@ export class Gossip {
   readonly #peers = new Map<string, Peer>();
   /** The nodes of other clusters that have contacted this one. */
   readonly #foreignNodes = new Map<string, { readonly epoch: number; heardMs: number }>();
-  /** The peer from which this node, having started empty, is copying the items. */
+  /** The peer from which this node copies all items after it has started empty; null until it has chosen one. */
   #refillSource: Peer | null = null;
   #startedMs = 0;
   readonly #tombstones: Tombstones;
   /** The items changed locally since the last `endTurn`, keyed by id. `endTurn` pushes them to the peers. */
   readonly #changedItems = new Map<string, Item>();
-  /** The size of the requests that have written these items. */
+  /** The total size of the client requests behind `#changedItems`, as an estimate of the size of the next push. */
   #writtenBytes = 0;
-  /** The number of items from peers that this node has corrected with `pushCorrection`. */
+  /** Counts the calls of `pushCorrection`, so that `#compare` can tell whether a merge has caused one. */
   #correctionCount = 0;
-  /** The latest events of this node whose items are all in `#changedItems`. */
+  /** The range of this node's write events that the next push delivers completely; null if it cannot claim any. */
   #issuedRange: EventRange | null = null;
-  /** The receipt that the push in progress asks for. */
+  /** The receipt number with which peers must confirm the push that is being sent; null if no write waits for it. */
   #receipt: number | null = null;
   #epoch: number;
   /** True while merging items from a peer. Changes made by a merge are not pushed on to other peers. */
@@ -192,7 +203,7 @@ export class Gossip {
         if (steps.observed) emit(steps, step);
       },
     });
-    // Each tombstone's grace period starts over.
+    // The start of a tombstone's grace period is not stored, so the period begins again after a restart.
     for (const id of this.items.tombstoneIds) this.#tombstones.track(id, true);
   }
 
@@ -207,7 +218,7 @@ export class Gossip {
     this.#applyMembers();
   }
 
-  /** Starts a new sync with every peer at once. Earlier syncs no longer count in `progress`. */
+  /** Starts a new full sync with every peer immediately. Earlier syncs no longer count in `progress`. */
   resync(): void {
     for (const peer of this.#peers.values()) {
       peer.sync = null;
@@ -216,7 +227,7 @@ export class Gossip {
     this.requestSync();
   }
 
-  /** Starts a sync with each peer at once, unless one is running. */
+  /** Starts a full sync with each peer as soon as possible. A sync that is already running continues instead. */
   requestSync(): void {
     for (const peer of this.#peers.values()) {
       peer.needsUrgentSync = true;
@@ -224,12 +235,15 @@ export class Gossip {
     }
   }
 
-  /** This node and each other member have exchanged all items that they had before this monotonic time. */
+  /**
+   * The monotonic time up to which this node is in sync with all members. It has exchanged with each of them all items
+   * that either side had before this time.
+   */
   get syncedAtMs(): number {
     return Math.min(...this.#otherMembers.map((name) => this.#peers.get(name)!.syncedAtMs));
   }
 
-  /** The state of the exchange with each other member. */
+  /** Describes the replication with each other member: whether it is reachable, how long ago they synced, and more. */
   get progress(): PeerProgress[] {
     return this.#otherMembers.map((name) => {
       const { lastHeardMs, synced, size, space, comparedMs, clockSkewMs } = this.#peers.get(name)!;
@@ -306,8 +320,9 @@ export class Gossip {
   }
 
   /**
-   * Whether this node sends its items to a peer unasked. A removed node does so until one sync is complete, because it
-   * may have the only copy of a write.
+   * Whether this node pushes its changes to a peer and starts anti-entropy rounds with it. Normally both must be
+   * members. A removed node continues until one sync with the peer is complete, because it may have the only copy of a
+   * write.
    */
   #replicatesTo({ name, synced }: Peer): boolean {
     const { members } = this.metadata;
@@ -324,13 +339,16 @@ export class Gossip {
       emit(peer.actor.inbox, { type: 'round.requested' });
   }
 
-  /** A key's versions as clients see them. The lineage may have grown since they were stored, and replace some of them. */
+  /**
+   * Returns a key's versions as clients see them. This omits stored versions that have turned out to be overwritten,
+   * because the node has since learnt which runs of a writer continue which (the lineage).
+   */
   currentVersions(name: string): Versions {
     const stored = this.items.versions(name);
     return stored.length < 2 ? stored : merge(stored, NO_VERSIONS, this.metadata.value.lineage);
   }
 
-  /** Stores a changed item. */
+  /** Stores a changed item. Unless the change comes from a peer, the item is also queued for the next push. */
   storeItem(item: Item): void {
     const id = buildItemId(item);
     this.items.set(id, serializeItem(item));
@@ -343,9 +361,10 @@ export class Gossip {
   }
 
   /**
-   * Pushes the earlier changes of this turn if a write may not fit in their message. A split push has no range, so
-   * sessions would have to wait for a sync.
-   * @param bytes the size of the request. Half of the message remains for versions and siblings
+   * Called before a write. If the write might not fit into one message with the changes that are already queued, this
+   * pushes those first. A push that is split into several messages does not advance the peers' clocks, so sessions at
+   * those peers would have to wait for a full sync.
+   * @param bytes the size of the request. Requests may fill half of a message; the rest is for vectors and siblings
    */
   prepareWrite(id: string, bytes: number): void {
     if (this.#changedItems.has(id)) return;
@@ -353,21 +372,31 @@ export class Gossip {
     this.#writtenBytes += bytes;
   }
 
-  /** Records that this node has issued an event. The next push tells the peers, so that their clocks include it at once. */
+  /**
+   * Adds a write event of this node to its clock. The next push names the event, so that the peers can add it to their
+   * clocks without waiting for a full sync.
+   */
   recordOwnEvent({ from, to }: EventRange): void {
     this.clock.advance(to);
-    // The changes of a merge are not pushed, nor are those of a node without peers.
+    // The next push may name the event only if it also carries the change. It does not if the change comes from a
+    // merge, or if the node has no peers.
     const isPushed = !this.#isMerging && this.#peers.size > 0;
     this.#issuedRange = isPushed ? { from: this.#issuedRange?.from ?? from, to } : null;
   }
 
-  /** Pushes an item that a merge has changed, as if the change were this node's own. */
+  /**
+   * Queues an item for the next push although its change comes from a merge. The replica calls this when it has turned
+   * a peer's deleted write back into a tombstone, which the peers need too.
+   */
   pushCorrection(id: string): void {
     this.#correctionCount += 1;
     this.#changedItems.set(id, readItem(id, this.items.text(id)!));
   }
 
-  /** Queues an item for the next push. Returns false if it is no longer replicated. */
+  /**
+   * Queues an item for the next push, even if it has not changed. Returns false if the item is no longer replicated,
+   * like a tombstone that all nodes have.
+   */
   pushShared(id: string): boolean {
     if (this.items.shared.get(id) === null) return false;
     const text = this.#changedItems.has(id) ? null : this.items.text(id);
@@ -381,7 +410,8 @@ export class Gossip {
     if (this.#changedItems.size === 0) return;
     const chunks = this.#splitIntoMessages(this.#changedItems);
     this.#changedItems.clear();
-    // One of several messages may be lost, so none of them may claim the whole range of events.
+    // If the push needs several messages, none of them names the range of write events. A peer that received only one
+    // would otherwise believe that it had all of these writes.
     if (chunks.length > 1) this.#issuedRange = null;
     for (const items of chunks) {
       this.#receipt = this.receipts.isWaiting ? this.receipts.request(items.map(([id]) => id)) : null;
@@ -440,7 +470,10 @@ export class Gossip {
     return !this.#isFull || items.map(unpackItem).every(fits);
   }
 
-  /** Merges only the items that fit. Neither node may conclude that this one has the others (decision 0126). */
+  /**
+   * Handles a message with items for which this node has no space. It merges those that fit, but sends no confirmation
+   * and lets no sync complete, so that neither node concludes that this one has the others (decision 0126).
+   */
   #decline(peer: Peer, message: Extract<GossipMessage, { items: unknown }>): void {
     const rest = { ...message, items: message.items.filter((item) => this.#hasRoomFor([item])) };
     if (rest.type === 'gossip.differ') {
@@ -452,7 +485,10 @@ export class Gossip {
     if (rest.type === 'gossip.compare') this.#postponeRound(peer);
   }
 
-  /** Returns the sender of a message, or null unless it is known to belong to this cluster. */
+  /**
+   * Returns the peer that has sent a message. Returns null if the sender is not known to belong to this cluster, or has
+   * metadata that this node has not merged. The two then exchange their metadata in hello messages.
+   */
   #identifySender(message: GossipMessage): Peer | null {
     const { from, epoch, digest } = message;
     if (from === this.#deps.id) return null;
@@ -488,7 +524,7 @@ export class Gossip {
     peer.mergedDigest = digest;
     if (digest === previousDigest) return;
     this.metadata.merge(metadata);
-    // A change has been sent to all peers already.
+    // Send this node's metadata, which differs from the peer's. If the merge has changed it, all peers already got it.
     if (this.metadata.digest === previousDigest) this.#sendHello(peer);
   }
 
@@ -533,7 +569,10 @@ export class Gossip {
     }
   }
 
-  /** Advances the clock by the events of a push. After a gap, it does not advance until a sync has closed the gap. */
+  /**
+   * Merges the items of a push, and adds its write events to the node clock. If an earlier push is missing, the clock
+   * stays as it is until a full sync has filled the gap.
+   */
   #handlePush(peer: Peer, message: MessageOf<'gossip.push'>): void {
     const { span: range } = message;
     const isInClock = range !== undefined && this.#continuesClock(peer, range);
@@ -541,7 +580,7 @@ export class Gossip {
     if (isInClock) this.clock.advance(range.to);
   }
 
-  /** Records the range of a push, and returns whether this node has all earlier events of the peer. */
+  /** Records the range of write events in a push, and returns whether this node has all earlier events of the peer. */
   #continuesClock(peer: Peer, range: EventRange): boolean {
     const { pushedRange } = peer;
     const isContiguous = pushedRange !== null && sameJson(pushedRange.to, range.from);
@@ -553,7 +592,8 @@ export class Gossip {
     peer.epochView = message.view;
     this.#handleSummary(peer, message);
     const { round, step, cut } = message;
-    // The link is slow, rather than lossy. The next round would send as much again, and be late again.
+    // A response that arrives after its timeout shows that the link is slow rather than lossy. Double the timeout,
+    // because the next round would send as much data, and be late again.
     if (round === peer.timedOut?.round && step === peer.timedOut.step + 1)
       peer.patience = Math.min(MAX_PATIENCE, 2 * peer.patience);
     if (peer.timedOut !== null && (round > peer.timedOut.round || step > peer.timedOut.step))
@@ -562,12 +602,13 @@ export class Gossip {
     emit(peer.actor.inbox, { type: 'step.replied', round, step, response: found, received, cut });
   }
 
-  /** Merges the items of one step of a round, and computes the next step. */
+  /** Merges the items in an anti-entropy message. Returns the content of the reply, and how many items have changed. */
   #compare(message: MessageOf<'gossip.compare' | 'gossip.differ'>): { found: Findings; received: number } {
     const previousCorrectionCount = this.#correctionCount;
     const received = this.#merge(message);
     const found = computeReply(this.items, message, message.round);
-    // The push of a correction may be lost, so the sync needs another round.
+    // If the merge has turned a deleted write back into a tombstone, mark the round as incomplete. The push of that
+    // tombstone may be lost, so the sync needs another round.
     return {
       found: { ...found, cut: found.cut || this.#correctionCount > previousCorrectionCount },
       received,
@@ -580,13 +621,15 @@ export class Gossip {
     if (!summary.isFull) peer.space = 'free';
     else if (peer.space === 'free') peer.space = 'full';
     if (sync === null || round !== peer.actor.snapshot.context.round) return;
-    // The peer has read its clock between the request and the response, so a delay never counts as skew.
+    // Estimate the clock skew. The peer read its wall clock between this node's request and now, so only a reading
+    // outside that interval counts as skew, and a network delay never does.
     if (step === 1)
       peer.clockSkewMs =
         Math.max(0, summary.wallMs - this.#deps.wallMs()) + Math.min(0, summary.wallMs - peer.openedWallMs);
     sync.peerSummary ??= summary;
     if (cut && summary.isFilled && !this.#isRefilling && this.#lacksData) this.#refillSource = peer;
-    // A peer whose clock has gone back has lost data, so the ranges that are finished prove nothing.
+    // Abandon the sync if the peer's version vector has gone back. The peer has then lost data, so it may now lack
+    // items in the ranges that were already compared.
     if (!this.clock.covers(summary.clock, sync.peerSummary.clock)) peer.sync = null;
   }
 
@@ -594,13 +637,19 @@ export class Gossip {
     return !this.#deps.summarize().isFilled && !this.progress.some(({ synced }) => synced === 'filled');
   }
 
-  /** During a refill, only this node's rounds with the source run. Any other would transfer the same items again. */
+  /**
+   * Whether this node started empty and is copying all items from one peer (`#refillSource`). It postpones all other
+   * anti-entropy rounds meanwhile, because they would transfer the same items again.
+   */
   get #isRefilling(): boolean {
     const source = this.#refillSource;
     return source !== null && source.sync !== null && source.timedOut === null && this.#lacksData;
   }
 
-  /** Lets a round time out, as if a message were lost. A hello shows the peer that this node is still reachable. */
+  /**
+   * Skips an anti-entropy round by sending only a hello, so that the round times out as if its message were lost. The
+   * hello shows the peer that this node is still reachable.
+   */
   #postponeRound(peer: Peer): void {
     this.#sendHello(peer);
   }

@@ -14,7 +14,7 @@ import { chooseEpochAfter } from './link.ts';
 
 /** The conflict store's metadata that must survive a restart. It is stored alongside the items. */
 export type StoreCounters = {
-  /** The latest incarnation of this directory that has numbered a write (`Owner.incarnationId`); null if none has. */
+  /** The id of the latest run of the node that accepted a write (`Owner.incarnationId`); null if none has. */
   readonly life: string | null;
   /** New writes get version-vector counters above this value (see owner.ts). */
   readonly floor: number;
@@ -26,24 +26,31 @@ export type StoreCounters = {
   readonly epoch: number;
   /** The id and the members of the cluster; null until the node has learnt the id. */
   readonly cluster: Pick<Metadata, 'id' | 'memberships'> | null;
-  /** The signing keys of the cluster's metadata; null if it has none. */
+  /** The keys with which the cluster signs causal contexts and session tokens; null if it has none. */
   readonly signingKeys: SigningKeys | null;
-  /** The events that this node has merged (see node-clock.ts). */
+  /** The node clock: a version vector of all the writes that this node has merged (see node-clock.ts). */
   readonly clock: VersionVector;
   /** Whether the node has caught up with its cluster since it started empty (see readiness.ts). */
   readonly isFilled: boolean;
 };
 
-/** The prefix of lineage records. The lineage is not stored as a counter, because every batch rewrites all counters. */
+/**
+ * The prefix of the ids of lineage records, each of which names the predecessor of one run of a node. They are stored
+ * like items instead of as a counter, because every batch rewrites all counters.
+ */
 const LINEAGE_ID_PREFIX = 'i';
 
 type StoreWrite = Extract<DiskWrite, { type: 'store' }>;
 
-/** The limits of the cache of texts. A longer text counts as this long, because one request reads it several times. */
+/**
+ * The capacity of the cache of serialized items. An item above `characters` counts as exactly that size, so that it is
+ * still cached, because one request reads its item several times.
+ */
 const CACHE = { items: 4096, characters: 2 * 1024 * 1024 } as const;
 
 /**
- * The items and counters on a node's disk. It buffers changes, and writes them as one batch when `endTurn` is called.
+ * Stores the conflict store's items and counters on a node's disk. It buffers changes, and writes them as one batch
+ * when `endTurn` is called.
  */
 export class ItemJournal implements ItemTexts {
   readonly #outputQueue: PersistFirst<unknown>;
@@ -72,8 +79,8 @@ export class ItemJournal implements ItemTexts {
   }
 
   /**
-   * Returns the latest text of an item. A damaged record fails the output queue, so the node stores and sends nothing
-   * that it computes without the item.
+   * Returns the latest serialized text of an item. If its record is corrupt, this reports a disk failure and returns
+   * undefined. The node then stores and sends nothing more, so no result that was computed without the item can escape.
    */
   get(id: string, [high, low]: Lanes): string | undefined {
     const known = this.#changes.get(id) ?? this.#cache.get(id);
@@ -133,7 +140,7 @@ export class ItemJournal implements ItemTexts {
   }
 }
 
-/** Reads the items and the lineage from the records of a disk. */
+/** Builds the in-memory index of items, and the lineage of node restarts, from the records on the disk at start-up. */
 export function readRecords(
   restored: Restored['store'],
   journal: ItemJournal | null,
@@ -232,8 +239,9 @@ export class Timestamps {
   }
 
   /**
-   * Returns the timestamp for a write of a session. It is also higher than that of the key's entry, or of any removed
-   * tombstone if the key has none. The excess over the wall clock affects no other write.
+   * Returns the timestamp for a write within a session, which must win against the session's earlier writes. It is like
+   * `issue`, but also higher than the timestamp of the key's current entry or, if the key has none, of every collected
+   * tombstone. If that puts it ahead of the wall clock, writes to other keys are not affected.
    */
   issueAbove(nowMs: number, entry: LwwEntry | null): number {
     const ts = this.issue(nowMs, () => entry);

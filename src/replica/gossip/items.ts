@@ -70,15 +70,18 @@ export function readVersions(text: string): Versions {
   return (fromJson(text) as readonly PackedSlot[]).map(unpackSlot);
 }
 
-/** Where `Items` keeps the texts of its items: a `Map`, or the disk. */
+/** The storage for the serialized items of `Items`: a `Map` in memory, or the disk. */
 export type ItemTexts = {
-  /** @param hash the hash that the text must have. @returns undefined only after a failure of the disk */
+  /**
+   * Returns an item's serialized text, or undefined if the disk has failed.
+   * @param hash the expected hash of the item, with which a stale or corrupt record is detected
+   */
   get(id: string, hash: Lanes): string | undefined;
   set(id: string, text: string): void;
   delete(id: string): void;
 };
 
-/** An upper estimate of the heap that a key takes in the trie and in the sorted index of a served node. */
+/** Returns an upper estimate of the heap bytes for one key, in the Merkle trie and in the server's sorted index. */
 function estimateKeyBytes(id: string): number {
   return 200 + 4 * id.length;
 }
@@ -105,7 +108,7 @@ export class Items {
     return this.shared.size + this.#unsyncedItems.size;
   }
 
-  /** The estimated heap that all keys take, including those of tombstones. */
+  /** The estimated heap memory, in bytes, that the indexes of all keys take, including those of tombstones. */
   get keyBytes(): number {
     return this.#keyBytes;
   }
@@ -114,7 +117,7 @@ export class Items {
     return this.#tombstoneIds;
   }
 
-  /** Whether a key has several values. */
+  /** Whether a key has several concurrent values (siblings) in version-vector mode. */
   hasConflict(name: string): boolean {
     return this.#conflictIds.size > 0 && this.#conflictIds.has(itemId('vv', name));
   }
@@ -154,7 +157,7 @@ export class Items {
     this.index(id, text);
   }
 
-  /** Adds or replaces an item whose text is stored already. */
+  /** Adds an item to the in-memory indexes, or updates it there. Its text must already be in the storage. */
   index(id: string, text: string): void {
     const previousSize = this.size;
     this.#unsyncedItems.delete(id);
@@ -216,12 +219,13 @@ export class Items {
 function isTombstoneText(id: string, text: string): boolean {
   // A last-writer-wins tombstone is serialized as `[ts]`, so it has no comma.
   if (parseKind(id) === 'lww') return !text.includes(',');
-  // Versions that end with a vector have a value.
+  // Avoid parsing if the text ends with the brackets of a version vector. Only a live value has one.
   return !text.endsWith(']]]]') && isTombstone(readItem(id, text));
 }
 
 function isConflictText(id: string, text: string): boolean {
-  // A version that another slot follows ends with these characters, but a value may contain them, too.
+  // Parse only if the text contains the characters that separate a live version from the next. They are not proof of
+  // siblings, because a value may contain them too.
   return parseKind(id) === 'vv' && text.includes(']]],["') && read(readVersions(text)).length > 1;
 }
 

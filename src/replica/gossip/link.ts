@@ -4,8 +4,9 @@ import { hash } from '../../util/hash.ts';
 const MAX_EPOCH_GAP = 2 ** 20;
 
 /**
- * Returns an epoch above an earlier one. The gap is random, because two starts can continue from the same epoch: that
- * of a copied directory, or of a peer that has missed the first start.
+ * Returns a new epoch (restart number) that exceeds an earlier one by a random gap. The gap keeps two starts from
+ * choosing the same epoch when both continue from the same one. That happens with a copied directory, or if the earlier
+ * epoch comes from a peer that has missed the first start.
  * @param startId a text that differs for each start
  */
 export function chooseEpochAfter(epoch: number, startId: string): number {

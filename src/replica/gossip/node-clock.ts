@@ -3,11 +3,12 @@ import { includes, parseActor, prune } from '../../../machines/register/lineage.
 import type { ClusterMetadata } from './cluster-metadata.ts';
 
 /**
- * A version vector over all keys: for each incarnation, the number up to which this node has merged every write
- * (Gonçalves, Almeida, Baquero, Fonte, "DottedDB: Anti-Entropy without Merkle Trees, Deletes without Tombstones", 2017).
+ * A node clock is one version vector for all keys. For each incarnation (run) of each node, it holds the counter up to
+ * which this node has merged every write (Gonçalves, Almeida, Baquero, Fonte, "DottedDB: Anti-Entropy without Merkle
+ * Trees, Deletes without Tombstones", 2017).
  *
- * A write that the clock includes and the node does not hold was replaced or deleted. So the node still recognizes a
- * deleted value after its tombstone is gone, as when a peer starts from an old copy of its directory.
+ * If the clock includes a write that the node does not hold, that write was overwritten or deleted. So the node still
+ * recognizes a deleted value after its tombstone is gone, as when a peer starts from an old copy of its directory.
  */
 export class NodeClock {
   #vector: VersionVector;
@@ -24,7 +25,10 @@ export class NodeClock {
     return this.#vector;
   }
 
-  /** Whether this node has merged an event. All actors of an incarnation share one sequence of numbers. */
+  /**
+   * Whether this node has merged the write with this event (a writer and its counter). The clock needs only one entry
+   * for all writers of an incarnation, because they share one counter.
+   */
   hasSeen([actor, count]: VectorEntry): boolean {
     const name = parseActor(actor);
     return name !== null && this.covers(this.#vector, [[name.incarnation, count]]);

@@ -1,40 +1,51 @@
-/** The state of this node's exchange with another member. */
+/** The state of the replication between this node and one other member, as this node sees it. */
 export type PeerProgress = {
   readonly name: string;
-  /** Whether the peer has sent a message recently. `unknown` while a node that has just started waits for the first. */
+  /** Whether the peer has sent a message recently. It is `unknown` shortly after start-up, until the first arrives. */
   readonly contact: 'unknown' | 'reachable' | 'unreachable';
-  /** The state of the peer at the start of the latest complete sync with it; null if there was none. */
+  /**
+   * The result of the full syncs with the peer: `filled` if the peer had itself caught up with the cluster before one
+   * of them, `unfilled` if it had not, and null if no sync is complete yet.
+   */
   readonly synced: 'filled' | 'unfilled' | null;
-  /** The number of its items, as it last reported. */
+  /** The number of items that the peer holds, as it last reported. */
   readonly size: number;
   /** The time since the two nodes last completed a comparison of all items, or since this node first knew the peer. */
   readonly lagMs: number;
-  /** How far the peer's clock is at least ahead of this node's; negative if it is behind. */
+  /** A lower bound for how far the peer's wall clock is ahead of this node's; negative if it is behind. */
   readonly clockSkewMs: number;
-  /** Whether it has reported a lack of space. `declining` if it has also left a round unfinished since. */
+  /**
+   * Whether the peer has room for more items. It is `full` if it has reported a lack of space, and `declining` if an
+   * anti-entropy round with it has also timed out since.
+   */
   readonly space: 'free' | 'full' | 'declining';
 };
 
-/** Whether a node has the data of its cluster, so that another node may be stopped or replaced. */
+/**
+ * Whether a node has caught up with its cluster, or why not. Operators wait for `ready` before they stop another node.
+ */
 export type Readiness =
   | { readonly state: 'ready' }
-  /** The node is copying the items of these peers. The largest of them has `total` items. */
+  /** The node is still syncing with these peers. `total` is the number of items on the one that has the most. */
   | { readonly state: 'syncing'; readonly peers: readonly string[]; readonly total: number }
-  /** The node started empty, and these peers, which it cannot reach, may have data. */
+  /** The node started empty, and must wait for these unreachable peers, because they may have data that it lacks. */
   | { readonly state: 'waiting'; readonly peers: readonly string[] }
-  /** These peers, a majority, belong to another cluster than the node's directory. */
+  /** These peers, which are a majority of the members, belong to another cluster than this node's data does. */
   | { readonly state: 'foreign'; readonly peers: readonly string[] }
-  /** The node has not met its cluster, and a peer refuses its connections, for example because of another mode. */
+  /**
+   * The node has never joined its cluster, and a peer refuses its connections, for example because its mode differs.
+   */
   | { readonly state: 'refused'; readonly reason: string }
   /** The node was removed, or has not been added yet. */
   | { readonly state: 'outside' };
 
 /**
- * Decides whether a member has caught up since it started.
+ * Decides whether a member has caught up with its cluster since it started.
  *
- * Every node first syncs with each peer that it reaches, because its directory may be an old copy. A node that is not
- * filled also needs evidence that it lacks nothing: a sync with a filled peer, or with all peers, as in a new cluster.
- * No timeout replaces that evidence, because an empty node cannot tell a new cluster from a partition.
+ * Every node first syncs with each peer that it can reach, because its directory may be an old copy. A node that
+ * started empty also needs evidence that it lacks nothing: a sync with a peer that has itself caught up, or with all
+ * peers, as in a new cluster. No timeout replaces that evidence, because an empty node cannot tell a new cluster from a
+ * partition.
  *
  * @param isFilled whether the node has ever caught up with its current directory
  */

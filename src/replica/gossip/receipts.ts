@@ -13,14 +13,15 @@ type ReceiptsDependencies = {
 };
 
 type Waiter = {
-  /** The receipts of the pushes that have carried the item since the write. */
+  /** The receipt numbers of all pushes that have carried the item since the write. A peer may confirm any of them. */
   readonly receipts: number[];
   confirm(peer: string): void;
 };
 
 /**
- * Lets a write wait until other nodes have it on disk, like `dw` in Riak. The push of such an item asks for a receipt,
- * which a peer sends after its next sync. The peer then has the write, or one that has replaced it.
+ * Lets a write wait until other nodes have it on disk, like `dw` in Riak. The push of such an item carries a receipt
+ * number, which a peer returns once the item is durable there. The peer then has the write, or one that has replaced
+ * it.
  */
 export class Receipts {
   readonly #deps: ReceiptsDependencies;
@@ -33,7 +34,10 @@ export class Receipts {
     this.#deps = deps;
   }
 
-  /** @param done called once with the number of known copies, when there are enough or the time is over */
+  /**
+   * Pushes an item, and waits until `copies` nodes, including this one, have it on disk.
+   * @param done called once with the number of confirmed copies, when there are enough or the timeout has passed
+   */
   wait(id: string, { copies, timeoutMs }: CopyRequest, done: (copies: number) => void): void {
     const { timers, retryMs, push, endTurn } = this.#deps;
     this.#lastNumber += 1;
@@ -63,7 +67,10 @@ export class Receipts {
     attempt(timeoutMs);
   }
 
-  /** Ends each present and future wait after its current attempt, which a healthy peer can still confirm. */
+  /**
+   * Stops pushing items again, for current and future waits. Each wait then ends after its current attempt, which gives
+   * a healthy peer enough time to confirm.
+   */
   stopRetries(): void {
     this.#mayRetry = false;
   }
@@ -72,7 +79,9 @@ export class Receipts {
     return this.#waitersById.size > 0;
   }
 
-  /** Returns the receipt that a push of these items asks for; null if no write waits for them. */
+  /**
+   * Assigns a receipt number to a push of these items, for peers to confirm. Returns null if no write waits for them.
+   */
   request(ids: readonly string[]): number | null {
     const waiters = new Set(ids.flatMap((id) => [...(this.#waitersById.get(id) ?? [])]));
     if (waiters.size === 0) return null;

@@ -13,19 +13,28 @@ import type { Gossip, GossipDependencies } from './gossip.ts';
 const stepper = createStepper(tokenWaitMachine);
 const initialSnapshot = stepper.start({ mayWait: true }).snapshot;
 
-/** The number of missing events that a node remembers. Forgetting one only delays the verdict `lost`. */
+/**
+ * The maximum number of missing writes for which a node remembers when a session first asked for them. Forgetting one
+ * is safe: it only delays the verdict that the write is `lost`.
+ */
 const MAX_MISSED_EVENTS = 1000;
 
 type TokenWaitsDependencies = Pick<GossipDependencies, 'timers' | 'nowMs' | 'endTurn'>;
 type Wait = { readonly events: VersionVector; send(event: TokenWaitEvent): void };
 
-/** The requests that wait until the node clock covers their session tokens. Each runs its own statechart. */
+/**
+ * Holds back a session's requests until this node has all the writes that the session's token names. Each waiting
+ * request runs its own `token-wait` statechart.
+ */
 export class TokenWaits {
   readonly #gossip: Gossip;
   readonly #deps: TokenWaitsDependencies;
   readonly #steps: Subject<ActorStep>;
   readonly #waits = new Set<Wait>();
-  /** When a request first needed each missing event. Syncing with all members may take longer than one request waits. */
+  /**
+   * Maps each missing write event to the time at which a request first needed it. The time outlives that request,
+   * because proving that a write is lost takes a sync with all members, which may be longer than one request waits.
+   */
   readonly #missedAtMs = new Map<string, number>();
   #checkedClock: VersionVector = [];
   #waitCount = 0;
@@ -37,8 +46,10 @@ export class TokenWaits {
   }
 
   /**
-   * Calls `done` once: immediately if the clock covers these events, and otherwise when the chart ends.
-   * @param hasTime whether the client can afford to wait
+   * Waits until this node has the writes of a session token, and calls `done` once with the verdict. If it already has
+   * them, `done` is called immediately.
+   * @param events the write events that the token names
+   * @param hasTime whether the client's deadline leaves time to wait
    */
   begin(events: VersionVector, hasTime: boolean, done: (verdict: TokenVerdict) => void): void {
     const missing = this.#findMissing(events);
@@ -69,7 +80,7 @@ export class TokenWaits {
     wait.send({ type: 'wait.began', isLost: !mayWait && this.#areLost(missing) });
   }
 
-  /** Ends the waits whose tokens the clock now covers. */
+  /** Ends the wait of each request whose session's writes have all arrived by now. */
   endTurn(): void {
     const { clock } = this.#gossip;
     if (clock.vector === this.#checkedClock) return;
@@ -84,8 +95,9 @@ export class TokenWaits {
   }
 
   /**
-   * Remembers missing events, and returns whether the node has synced with every member since it first missed them. The
-   * issuer of a token has its events on disk, so a later sync with it brings them unless that disk is gone.
+   * Returns whether these missing writes are lost for good: the node has synced with every member since it first missed
+   * them, and still lacks them. The node that issued a token had its writes on disk, so a later sync with it would have
+   * delivered them, unless that disk is gone. The first call for a write records when it was missed.
    */
   #areLost(missing: VersionVector): boolean {
     if (this.#missedAtMs.size > MAX_MISSED_EVENTS) this.#missedAtMs.clear();

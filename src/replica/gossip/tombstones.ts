@@ -114,14 +114,19 @@ export class Tombstones {
   /** Maps the id of each tombstone in its grace period to the time at which that period began. Ordered oldest first. */
   readonly #graceStartMsById = new Map<string, number>();
   readonly #savedStates = new Map<string, SavedTombstone>();
-  /** The tombstones that `restartAll` has left for later. Each is restarted before it handles any other event. */
+  /**
+   * The tombstones whose collection `restartAll` has not restarted yet, because it works in batches. Each is restarted
+   * before it handles any other event.
+   */
   readonly #idsToRestart = new Set<string>();
 
   constructor(deps: TombstonesDependencies) {
     this.#deps = deps;
   }
 
-  /** Sets the other members, all of which must agree to a removal. Earlier agreements are discarded. */
+  /**
+   * Sets the other members, all of which must agree before a tombstone is removed. Earlier agreements are discarded.
+   */
   setPeers(peers: readonly string[]): void {
     this.#initialSnapshot = stepper.start({ peers }).snapshot;
     this.#queuesByPeer = new Map(peers.map((peer) => [peer, this.queueFor(peer)]));
@@ -201,7 +206,9 @@ export class Tombstones {
   restartAll(): void {
     for (const queue of this.#queuesByPeer.values()) queue.clear();
     for (const [id, { value }] of this.#savedStates) {
-      // A stable tombstone must take part in the next comparison. While a node is away, all others stay expired.
+      // A stable tombstone is excluded from anti-entropy, so restart it at once: the restarted node may need it in the
+      // next round. The others can wait for a later batch. They may be many, because none becomes stable while a node
+      // is down.
       if (value === 'stable') this.#restart(id);
       else this.#idsToRestart.add(id);
     }
@@ -227,7 +234,7 @@ export class Tombstones {
   #step(id: string, event: EventFromLogic<typeof tombstoneMachine>): void {
     if (this.#idsToRestart.has(id)) {
       this.#restart(id);
-      // A node without peers has dropped it at once.
+      // On a node without peers, the restart has already removed the tombstone, so there is no chart left to step.
       if (!this.#savedStates.has(id)) return;
     }
     const { snapshot, effects } = stepper.step(this.#loadSnapshot(id), event);
