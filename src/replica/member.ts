@@ -7,7 +7,7 @@ import { foreignMessageNotice } from './notices.ts';
 import type { RaftReplica } from './raft/raft-replica.ts';
 import type { NodeCore, NodeOptions, NodeStreams, OpenedDisk, Replica, ReplicaOptions } from './replica.ts';
 
-/** What a node gives to its core. `initialMembers` has the names of the cluster's initial members. */
+/** The arguments with which a node creates its `Member`, once it knows its name and has opened its disk. */
 export type MemberParts = [
   id: string,
   initialMembers: readonly string[],

@@ -29,7 +29,7 @@ export class AdminError extends Error {
   }
 }
 
-/** The members of a cluster, as reported by a node. */
+/** A cluster's membership, as one node reports it in reply to a `members` request. */
 
 export type Members = {
   readonly voters: readonly string[];
@@ -93,9 +93,11 @@ function parseMembers(reply: AdminBody, isConfirmed: boolean): Members {
 }
 
 /**
- * The functions below change the membership and transfer leadership. A membership change takes several requests, any of
- * which may be lost or temporarily rejected. It therefore runs as a reconciliation loop: fetch the membership, compare
- * it with the target, and request the next step. The loop also ends if another operator makes the same change.
+ * The options of `changeMembers` and `transferLeadership`.
+ *
+ * A membership change takes several requests, any of which may be lost or temporarily rejected. It therefore runs as a
+ * reconciliation loop: fetch the membership, compare it with the target, and request the next step. The loop also ends
+ * if another operator makes the same change.
  */
 
 export type ChangeOptions = {
@@ -209,7 +211,8 @@ class RetryLoop {
     if (problem !== null) tell?.(problem);
     if (signal?.aborted) throw this.#createGiveUpError('cancelled before the change was complete');
     if (this.#transport.nowMs() + pollMs > this.#startMs + deadlineMs) {
-      // Removes the node's claim that nothing happened, because it covers only the last attempt.
+      // Remove the node's "did not happen" from the message. It covers only the last attempt, and an earlier attempt
+      // may have taken effect.
       const lastProblem =
         problem === null ? '' : ` (${problem.replace(/; the operation did not happen$/, '')})`;
       throw this.#createGiveUpError(`not complete within ${deadlineMs} ms${lastProblem}`);

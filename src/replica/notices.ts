@@ -7,8 +7,10 @@ import { formatNumber } from '../util/format.ts';
 import type { Notice } from '../wire/notice.ts';
 
 /**
- * Builds the notice that `node` has begun or completed its recovery.
- * @param isLossCertain whether the node has found that it lacks acknowledged entries. An empty log does not prove that
+ * Builds the log message that `node` has begun or completed its recovery. A recovering node may have lost its log, and
+ * does not vote until it has copied the log from the leader.
+ * @param isLossCertain whether the node has found that it lacks entries that it had acknowledged. An empty log alone
+ * does not prove that
  */
 export function recoveryNotice(node: string, hasRecovered: boolean, isLossCertain = false): Notice {
   if (hasRecovered) return { kind: 'log restored', text: `${node} has recovered its log and is voting` };
@@ -45,7 +47,7 @@ export function recoveryHint(context: RaftContext): string {
 /** The progress of a node that applies its log again after a start. */
 export type ReplayProgress = { readonly appliedEntries: number; readonly totalEntries: number };
 
-/** Describes a replay in one line, for the log, for `/ready`, and for the requests that time out meanwhile. */
+/** Formats the progress of a log replay after a restart, for the node's log, `/ready` and timeout errors. */
 export function describeReplay(node: string, { appliedEntries, totalEntries }: ReplayProgress): string {
   return `${node} is replaying its log: it has applied ${formatNumber(appliedEntries)} of ${formatNumber(totalEntries)} entries`;
 }

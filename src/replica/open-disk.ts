@@ -13,32 +13,37 @@ import { UsageError } from '../util/usage.ts';
 import { ClusterFormat } from '../wire/format.ts';
 import type { NodeOptions } from './replica.ts';
 
-/** The kind of data in a directory: that of one of our workloads, or of a user's protocol with its name. */
+/** The kind of data that a data directory holds: that of a built-in workload, or of a user's protocol, by name. */
 export type DataKind = Workload | `the protocol ${string}`;
 
-/** With these values, the scrubber takes at most a sixth of a CPU core. */
+/**
+ * The pace of the scrubber, which verifies the stored records in the background. It checks `records` records at a time
+ * for `sliceMs`, and then pauses for `pauseMs`. So it takes about a sixth of a CPU core at most.
+ */
 const SCRUB_PACING = { records: 25, sliceMs: 4, pauseMs: 20 } as const;
 
-/** The space that a data directory takes on its file system. */
+/** The operations that measure, reserve and free the disk space of a data directory. */
 export type DirectorySpace = Pick<DurableDirectory, 'measure' | 'fillBallast' | 'shrink'> & {
-  /** Resolves when the database has dropped the records that the latest checkpoint has replaced or deleted. */
+  /**
+   * Resolves when the database has removed the outdated records: those that the latest checkpoint replaced or deleted.
+   */
   dropGarbage(): Promise<DiskFailure | null>;
 };
 
 /** The storage of a real node: a directory, or memory that is lost when the process ends. */
 export type NodeStorage = {
-  /** The node that the directory belongs to, and the first members of its cluster; null for an empty one. */
+  /** The name of the node that owns the directory, and its cluster's initial members; null for a new directory. */
   readonly identity: Superblock['identity'] | null;
-  /** The format of the data. Raise it only after `open`; the directory then records it. */
+  /** The version of the cluster's data format. Raise it only after `open`; the directory then records it. */
   readonly format: ClusterFormat;
   readonly open: NodeOptions['open'];
-  /** Null for storage in memory. */
+  /** Measures and frees the directory's disk space. Null for storage in memory. */
   readonly space: DirectorySpace | null;
   /** Syncs all pending writes, and closes the directory. */
   close(): Promise<void>;
 };
 
-/** Checks a directory before anything is written to it, and throws to refuse it. */
+/** A check of a directory's superblock, which runs before anything is written. It throws to refuse the directory. */
 type ValidateSuperblock = (superblock: Superblock) => void | Promise<void>;
 
 /**
@@ -76,7 +81,8 @@ export async function directoryStorage(
     let result: boolean | DiskFailure = true;
     while (result === true) {
       await pause(SCRUB_PACING.pauseMs);
-      // A record that is not in the file cache takes a hundred times as long, so a slice is limited by time.
+      // Limit each slice by time instead of by records, because a record that is not in the operating system's file
+      // cache takes a hundred times as long to check.
       const endMs = monotonicMs() + SCRUB_PACING.sliceMs;
       do result = !isClosed && openedDisk.scrub(SCRUB_PACING.records);
       while (result === true && monotonicMs() < endMs);
@@ -107,7 +113,7 @@ export async function directoryStorage(
             if (!('disk' in result)) return opened(result);
             disk = result.disk;
             result.disk.enablePacing(timers);
-            // Writes keep their order, so the name is durable before any data of the workload.
+            // Record which workload owns the directory. Writes keep their order, so this is durable before any data.
             if (!isKeyValue(workload)) disk.write({ type: 'store', changes: [], counters: { workload } });
             opened({ disk, restored: result.restored, isDurable: true });
             void scrub(result.disk);
@@ -127,12 +133,13 @@ export async function directoryStorage(
 }
 
 /**
- * Opens a data directory for a command.
+ * Opens a data directory for a command, and turns storage errors into messages for the operator.
  * @param option the name of the option that set the directory, for error messages
- * @param refusesAtOnce if true, a directory of another workload stays unchanged and the result is null. Otherwise
- * `open` refuses it
- * @param check with `validatesOnOpen`, a further reason to refuse the directory
- * @returns null if the data is corrupt; the log says what to do
+ * @param validatesOnOpen if true, the directory is checked before anything is written to it: one of another workload,
+ * or one whose state has diverged from its cluster's, stays unchanged and is refused. Otherwise only the later call of
+ * `NodeStorage.open` checks the workload
+ * @param check a further check that runs with `validatesOnOpen`, and throws to refuse the directory
+ * @returns null if the data is corrupt or was refused; the log says what to do
  * @throws UsageError if the directory cannot be used at all, or another process uses it
  */
 export async function openStorage(
@@ -174,7 +181,10 @@ function describeContent({ term, last, store, counters }: Superblock): string | 
   return store.count > 0 || Object.keys(counters).length > 0 ? CONFLICT_STORE_DESCRIPTION : null;
 }
 
-/** Workloads do not see each other's data. Without this check, a directory of another workload would look empty. */
+/**
+ * Throws a `StorageError` if the directory holds the data of another workload. Workloads cannot see each other's data,
+ * so without this check such a directory would look empty.
+ */
 function checkWorkload(superblock: Superblock, workload: DataKind): void {
   const content = describeContent(superblock);
   const expected = !isKeyValue(workload)

@@ -1,4 +1,4 @@
-/** The parts of a node that `wiring.ts` connects. */
+/** The actor that speaks the Maelstrom protocol. This file lists it and the other parts that `wiring.ts` connects. */
 import type { EventOf } from '../../machines/chart.ts';
 import type { MaelstromEffect } from '../../machines/maelstrom/events.ts';
 import type { maelstromIoMachine } from '../../machines/maelstrom/maelstrom-io.machine.ts';
@@ -29,9 +29,9 @@ export type RaftParts = {
   readonly applier: Applier;
   readonly readers: Readers;
   readonly sessions: Sessions;
-  /** Leads out of the replica, to `Replica.responses`. */
+  /** Receives the responses to clients, and passes them out of the replica through `Replica.responses`. */
   readonly responses: Inbox<Respond>;
-  /** Publishes the node's status on `streams`. */
+  /** Receives leader changes and recovery events, and publishes them on `streams` for observers. */
   readonly status: Inbox<EventOf<RaftEffect, 'leader.changed' | 'recovery'>>;
   readonly streams: NodeStreams;
 };

@@ -17,22 +17,28 @@ import type { Notice } from '../wire/notice.ts';
 import type { raftStepper } from './raft/raft-core.ts';
 import type { RequestsSettings } from './raft/requests.ts';
 
-/** What a change needs: heap for a key that the node does not have, and disk space for a value. */
+/**
+ * The resources that a write to the conflict store needs: heap memory if it adds a key, and disk space if it has a
+ * value. A node that is short of either uses this to decide whether it can accept the write.
+ */
 export type Growth = { readonly addsKey: boolean; readonly hasValue: boolean };
 
 /** Options for leaderless replicas, such as the conflict store (the `lww-kv` workload). */
 export type StoreOptions = {
-  /** How `kv_` requests resolve conflicts at first: by timestamp or by version vector. `set_mode` changes it. */
+  /** The initial conflict resolution of `kv_` requests: last-writer-wins or version vectors. `set_mode` changes it. */
   readonly mode: Mode;
   /** A random name for this start of the node: letters and digits. */
   readonly incarnationId: string;
-  /** True for a node of `actorum serve`: its members can change, and it may contact them before they run. */
+  /** True for a node of `actorum serve`. Its cluster's members can change, and it may contact peers that are down. */
   readonly isServed?: boolean;
-  /** A random secret, which becomes a signing key if the cluster needs one from this node. Omitted if it signs nothing. */
+  /**
+   * A random secret, which becomes the cluster's key for signing causal contexts and session tokens if this node
+   * creates that key. Omitted if the node signs nothing.
+   */
   readonly secret?: string;
   /** The state loaded from disk at start-up: null if the disk was empty, omitted if the node has no disk. */
   readonly restored?: Restored['store'];
-  /** Whether the node can store an item of a peer. By default it can. */
+  /** Returns whether the node has the memory and the disk space to store an item from a peer. Default: always. */
   readonly hasRoomFor?: (growth: Growth) => boolean;
   /** The interval between anti-entropy rounds with each peer. */
   readonly gossipIntervalMs: number;
@@ -52,7 +58,7 @@ export type OpenedDisk = {
 export type ReplicaOptions = {
   /** Determines which request types the node accepts, and which fields its replies contain. */
   readonly workload: Workload;
-  /** Used only by leaderless workloads. */
+  /** The options of the conflict store. A Raft replica ignores them. */
   readonly store: StoreOptions;
   /**
    * How long a follower lets a read-your-writes read wait for the local log to be applied up to the index that the read
@@ -61,20 +67,31 @@ export type ReplicaOptions = {
   readonly rywWaitMs: number;
   /** Whether the disk has space for a checkpoint of the present state. Default: always. */
   readonly hasSpaceForCheckpoint?: () => boolean;
-  /** Whether only the disk's reserve is left. A follower then makes room for a snapshot if it may. Default: never. */
+  /**
+   * Returns whether the disk is full, apart from its reserve. A follower that is receiving a snapshot may then discard
+   * its old log and state to make room for it. Default: never.
+   */
   readonly isDiskFull?: () => boolean;
-  /** The limit of the heap, which bounds the changes between two checkpoints. Default: none. */
+  /**
+   * The process's heap limit in bytes. Unsaved changes may use only a share of it before a checkpoint. Default: none.
+   */
   readonly heapBytes?: number | undefined;
-  /** Returns the disk space that the log for lagging followers may use, here and on theirs. Default: unlimited. */
+  /**
+   * Returns the free disk space of this node and of its peers. Raft uses it to limit how much log it keeps for lagging
+   * followers. Default: unlimited.
+   */
   readonly measureFreeSpace?: () => Pick<
     EventOf<RaftEvent, 'checkpoint.durable'>,
     'freeBytes' | 'freeBytesByPeer'
   >;
-  /** Returns the space that this node and a majority have left, at no cost. It bounds the changes between checkpoints. */
+  /**
+   * Returns the disk space that is left on this node and on a majority of the members. It limits how many changes may
+   * accumulate between two checkpoints. It is called often, so it must not access the disk. Default: unlimited.
+   */
   readonly getHeadroomBytes?: () => number;
   /**
-   * The amount of work on the replicated state that one turn may do, in the units of `Sliced`. Tests choose small
-   * values.
+   * How much work on the replicated state one turn of the event loop may do before it pauses. One unit is about the
+   * cost of reading one key (see `Sliced`). Tests choose small values to force pauses.
    */
   readonly sliceCost?: number | undefined;
   /** Overrides the limits and timeouts for pending requests. The defaults suit Maelstrom's clients. */
@@ -102,14 +119,14 @@ export type ReplicaOptions = {
 };
 
 /**
- * The interface through which the Maelstrom I/O layer drives a node. Implemented by `Member`, and by `ClusterNode`,
- * which adds durable actors.
+ * The interface through which the Maelstrom I/O layer drives a node. It is implemented by `Member`, by `ClusterNode`,
+ * which adds durable actors, and by `ProtocolReplica`, which runs a user's protocol.
  */
 export type NodeCore = Pick<Replica, 'responses' | 'start' | 'submit' | 'endTurn'> & {
   readonly replica: Replica;
-  /** Only the core of a protocol writes its own replies. The I/O chart numbers them. */
+  /** Emits the complete reply bodies of a user's protocol; the stores use `responses`. The I/O chart adds `msg_id`. */
   readonly replies?: Observable<RawReply>;
-  /** Only the core of a user's protocol gets raw messages. */
+  /** Accepts messages from other nodes. Only a user's protocol receives raw ones, whose bodies it interprets itself. */
   deliver(messages: readonly (NodeMessage | RawMessage)[]): void;
   /** Prepares a graceful stop by transferring leadership, and then calls `done`. */
   handOver?(done: () => void): void;
@@ -120,7 +137,9 @@ export type NodeCore = Pick<Replica, 'responses' | 'start' | 'submit' | 'endTurn
 export type NodeOptions = Omit<ReplicaOptions, 'incarnation' | 'restored'> & {
   /** Simulation only: the number of deploys so far. Selects which version of the actors' machines the node runs. */
   readonly build?: number;
-  /** Creates the `NodeCore` for a node that runs durable actors or a user's protocol, in place of a plain `Member`. */
+  /**
+   * Creates the node's `NodeCore` after `init`: a `Member`, or a core that runs durable actors or a user's protocol.
+   */
   readonly createCore?:
     | ((
         id: string,

@@ -3,7 +3,7 @@ import { VolatileDisk } from '../storage/volatile-disk.ts';
 import { ClusterFormat } from '../wire/format.ts';
 import type { NodeStorage } from './open-disk.ts';
 
-/** Storage that is lost when the process ends. */
+/** Creates the storage of a node without a data directory. It is kept in memory, and lost when the process ends. */
 export function volatileStorage(): NodeStorage {
   return {
     identity: null,

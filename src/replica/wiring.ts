@@ -15,7 +15,7 @@ import { connect, emit, listen } from '../runtime/chart-actor.ts';
 import type { IoActor, NodeInboxes, RaftParts } from './parts.ts';
 import type { NodeCore } from './replica.ts';
 
-/** From [maelstrom-io] to the replica, which a node creates when `init` has arrived. */
+/** Routes the effects of the chart [maelstrom-io] to stdout, to the node's lifecycle, and to its replica. */
 export function connectIo(io: IoActor, { replica, stdout, lifecycle }: NodeInboxes): void {
   connect(io.outlet, {
     submit: replica, // On Raft, requests continue at `clients` below,
@@ -27,25 +27,27 @@ export function connectIo(io: IoActor, { replica, stdout, lifecycle }: NodeInbox
   });
 }
 
-/** Inside a Raft replica, in the order in which a write passes its parts. */
+/** Connects the parts of a Raft replica. They are listed in the order in which a write passes through them. */
 export function connectRaft(parts: RaftParts): void {
   const { clients, requests, peers, raft, applier, readers, sessions, responses, status, streams } = parts;
 
-  // A read-your-writes read stays on this node, with the token of its [session]. Other requests need the leader.
+  // `clients` sends a read-your-writes read to `readers` on this node, with the token of the client's [session]. All
+  // other requests need the leader, and go to `requests`.
   connect(clients.outlet, {
     submit: requests.inbox,
     'read.requested': readers.inbox,
     respond: [sessions.inbox, responses],
   });
 
-  // [request] forwards a request until it has a result. The [session] remembers the index of the response.
+  // The chart [request] forwards a request to the leader until it has a result. The client's [session] then records the
+  // log index of the response.
   connect(requests.outlet, {
     forward: peers.inbox,
     respond: [sessions.inbox, responses],
     'read.settled': readers.inbox,
   });
 
-  // The messages of other nodes, and the requests that a leader has forwarded to itself.
+  // `peers` turns the messages of other nodes into events, and also the requests that a leader forwards to itself.
   connect(peers.outlet, {
     'requests.proposed': raft.inbox,
     'message.received': raft.inbox,
@@ -57,7 +59,7 @@ export function connectRaft(parts: RaftParts): void {
     'state.advanced': readers.inbox,
   });
 
-  // [raft] orders the requests. An effect appears here once the writes that it depends on are durable.
+  // The chart [raft] orders the requests. It emits each effect only once the writes that it depends on are durable.
   connect(raft.outlet, {
     send: peers.inbox,
     'snapshot.send': peers.inbox,
@@ -71,8 +73,8 @@ export function connectRaft(parts: RaftParts): void {
     recovery: status,
   });
 
-  // The applier calls the state machine. That sends each operation to the inbox of its key's [linear-register], and
-  // returns the outcome from the outlet (raft/registers/key-registers.ts).
+  // `applier` runs committed entries on the state machine. The state machine sends each operation to its key's
+  // [linear-register], and returns that chart's outcome (raft/registers/key-registers.ts).
   connect(applier.outlet, {
     'results.ready': requests.inbox,
     'incarnation.applied': requests.inbox,
@@ -81,7 +83,8 @@ export function connectRaft(parts: RaftParts): void {
     'checkpoint.skipped': raft.inbox,
   });
 
-  // [ryw-read] waits until this node has applied its token. `clients` passes the result on at the end of the turn.
+  // The chart [ryw-read] waits until this node has applied the log up to the read's token. `clients` sends the result
+  // at the end of the turn.
   listen(streams.applied, () => emit(readers.inbox, { type: 'state.advanced' }));
   listen(streams.leaderChanges, ({ leader }) => emit(readers.inbox, { type: 'leader.changed', leader }));
   connect(readers.outlet, {
@@ -91,7 +94,7 @@ export function connectRaft(parts: RaftParts): void {
   });
 }
 
-/** Back to [maelstrom-io], which numbers the replies. Only a user's protocol has `replies`. */
+/** Sends a core's responses to the chart [maelstrom-io], which numbers them. Only a user's protocol has `replies`. */
 export function connectResponses({ responses, replies }: NodeCore, io: IoActor): void {
   listen(responses, (batch) => emit(io.inbox, { type: 'responses.ready', responses: batch }));
   if (replies) listen(replies, (reply) => emit(io.inbox, { type: 'reply.ready', ...reply }));
