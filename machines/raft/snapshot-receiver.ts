@@ -40,8 +40,9 @@ export function mayDiscardState(context: RaftContext, event: SnapshotRequest): b
   const { term, log, snapshots } = context;
   const isReceiving =
     snapshots.incoming !== null && isSameSnapshot(snapshots.incoming, event.checkpoint, term);
-  // After a discard for this snapshot, the log can only have the few entries of a late message.
-  const hasOldState = lastIndex(log) > 0 && snapshots.discardedFor?.index !== event.checkpoint.index;
+  // After a discard for this snapshot, a late message may bring a few entries. They are not worth another restart.
+  const isRepeated = snapshots.discardedFor?.index === event.checkpoint.index;
+  const hasOldState = snapshots.checkpoint !== null || (lastIndex(log) > 0 && !isRepeated);
   return event.term === term && isReceiving && hasOldState && !holdsSnapshot(context, event);
 }
 

@@ -263,7 +263,7 @@ export class DiskContents<V> {
       ...this.#superblock,
       // A new leader may send an earlier snapshot than its predecessor.
       discardedFor:
-        discardedFor !== undefined && discardedFor.index > incoming.checkpoint.index
+        discardedFor !== undefined && isLater(discardedFor, incoming.checkpoint)
           ? discardedFor
           : incoming.checkpoint,
       base: empty.base,
@@ -413,4 +413,9 @@ export class DiskContents<V> {
 /** Checkpoints with the same index and term are equal, because they come from the same log. */
 export function isSameCheckpoint(a: Checkpoint, b: Checkpoint): boolean {
   return a.index === b.index && a.term === b.term;
+}
+
+/** Compares snapshots as elections compare logs. After `admin recover`, a later snapshot can have a lower index. */
+function isLater(one: Checkpoint, other: Checkpoint): boolean {
+  return one.term > other.term || (one.term === other.term && one.index > other.index);
 }

@@ -70,6 +70,16 @@ it.each([
   },
 );
 
+it('a second discard records a snapshot of a later term, even at a lower index, as after "admin recover"', () => {
+  const { engine, disk } = receivingFollower();
+  store(engine, disk, { type: 'discard' });
+  const restarted = open(engine).disk;
+  const checkpoint = { ...at(7), term: 2 };
+  store(engine, restarted, { type: 'snapshot.stage', checkpoint, after: null, items: [['k', 1]], next: 'k' });
+  store(engine, restarted, { type: 'discard' });
+  expect(open(engine).restored.raft?.discardedFor).toEqual(checkpoint);
+});
+
 it('an abandoned snapshot leaves no records, and the old state stays', () => {
   const { engine, disk, before } = receivingFollower();
   const recordCount = engine.records.size;

@@ -37,6 +37,14 @@ describe('a follower whose disk becomes full during a transfer', () => {
     chart.hear(FIRST_CHUNK);
     expect(mayDiscardState(chart.context, FIRST_CHUNK)).toBe(discards);
   });
+
+  it('discards again for the same snapshot, if it has installed an earlier one meanwhile', () => {
+    const chart = new RaftChart({ restored: DISCARDED });
+    chart.hear(chunk({ from: 'c', term: 4, checkpoint: checkpoint(7, 2), next: null }));
+    const again = chunk({ from: 'b', term: 5, checkpoint: SNAPSHOT, next: 'k' });
+    chart.hear(again);
+    expect(mayDiscardState(chart.context, again)).toBe(true);
+  });
 });
 
 describe('a follower that has discarded its state', () => {
