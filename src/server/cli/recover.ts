@@ -50,7 +50,8 @@ const FLAG = '--accept-data-loss';
 export async function recoverCluster({ directories, acceptsLoss }: RecoverOptions): Promise<number> {
   const survivors: Survivor[] = [];
   for (const directory of directories) survivors.push(await survivorIn(directory));
-  const best = survivors.reduce((one, other) => (isLonger(other, one) ? other : one));
+  const longest = survivors.reduce((one, other) => (isLonger(other, one) ? other : one));
+  const best = { ...longest, members: findLatestMembers(survivors, longest) };
   refuseMixture(survivors);
   refuseMajority(survivors, best);
   if (best.last === 0)
@@ -88,7 +89,7 @@ async function survivorIn(directory: string): Promise<Survivor> {
     superblock,
     last,
     lastTerm: terms.at(-1)?.term ?? base.term,
-    members: members ?? superblock.discardedFor?.membership ?? membershipOf(identity.cluster),
+    members: members ?? membershipOf(identity.cluster),
   };
 }
 
@@ -98,6 +99,13 @@ function isLonger(one: Survivor, other: Survivor): boolean {
   const [isWhole, isOtherWhole] = [!one.superblock.recovering, !other.superblock.recovering];
   if (isWhole !== isOtherWhole) return isWhole;
   return one.lastTerm > other.lastTerm || (one.lastTerm === other.lastTerm && one.last > other.last);
+}
+
+/** The members of the longest log, unless a node has discarded its state for a later snapshot. */
+function findLatestMembers(survivors: readonly Survivor[], { last, members }: Survivor): Membership {
+  const snapshots = survivors.flatMap(({ superblock }) => superblock.discardedFor ?? []);
+  const known = [{ index: last, membership: members }, ...snapshots];
+  return known.reduce((one, other) => (other.index > one.index ? other : one)).membership;
 }
 
 function refuseMixture(survivors: readonly Survivor[]): void {
@@ -128,7 +136,7 @@ function votersOf({ voters, outgoing }: Membership): readonly string[] {
 function comparison(survivors: readonly Survivor[], best: Survivor): string {
   const width = Math.max(...survivors.map(({ directory }) => directory.length));
   const rows = survivors.map((one) => {
-    const note = one === best ? '  (the longest)' : '';
+    const note = one.directory === best.directory ? '  (the longest)' : '';
     const gaps = one.superblock.recovering ? '  (was recovering)' : '';
     return `${one.directory.padEnd(width)}  ${one.name}: log up to ${one.last} in term ${one.lastTerm}${note}${gaps}`;
   });

@@ -3,9 +3,14 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, it, vi } from 'vitest';
 import type { Entry } from '../../../machines/raft/events.ts';
+import { membershipOf } from '../../../machines/raft/membership.ts';
 import { directoryStorage } from '../../../src/replica/open-disk.ts';
 import type { OpenedDisk } from '../../../src/replica/replica.ts';
+import type { DiskWrite } from '../../../src/runtime/ports.ts';
 import { recoverCluster } from '../../../src/server/cli/recover.ts';
+
+const FIRST_VOTERS = ['n1', 'n2', 'n3'];
+const HARD_STATE = { term: 1, votedFor: null };
 
 let home: string;
 beforeEach(() => {
@@ -17,19 +22,31 @@ afterEach(() => {
 });
 
 /** Makes the data directory of a node whose log ends with this change of members. */
-async function left(name: string, voters: readonly string[], outgoing: readonly string[]): Promise<string> {
+function left(name: string, voters: readonly string[], outgoing: readonly string[]): Promise<string> {
+  const op = { type: 'members', membership: { voters, outgoing, learners: [] } } as const;
+  const entry: Entry = { term: 1, op, origin: null, number: 0, bytes: 100 };
+  return directoryWith(name, [
+    { type: 'persist', hardState: HARD_STATE, log: { from: 1, entries: [entry] } },
+  ]);
+}
+
+/** Makes the data directory of a node that has discarded its state for the snapshot at `index`. */
+function discarded(name: string, index: number, voters: readonly string[]): Promise<string> {
+  const checkpoint = { index, term: 1, membership: membershipOf(voters) };
+  return directoryWith(name, [
+    { type: 'persist', hardState: HARD_STATE, log: null },
+    { type: 'snapshot.stage', checkpoint, after: null, items: [['k', 1]], next: 'k' },
+    { type: 'discard' },
+  ]);
+}
+
+async function directoryWith(name: string, writes: readonly DiskWrite[]): Promise<string> {
   const directory = join(home, name);
   const storage = await directoryStorage(directory, 'lin-kv', () => {});
   const { disk } = await new Promise<OpenedDisk>((resolve) => {
-    storage.open(name, outgoing, (result) => resolve(result as OpenedDisk));
+    storage.open(name, FIRST_VOTERS, (result) => resolve(result as OpenedDisk));
   });
-  const op = { type: 'members', membership: { voters, outgoing, learners: [] } } as const;
-  const entry: Entry = { term: 1, op, origin: null, number: 0, bytes: 100 };
-  disk.write({
-    type: 'persist',
-    hardState: { term: 1, votedFor: null },
-    log: { from: 1, entries: [entry] },
-  });
+  for (const write of writes) disk.write(write);
   await storage.close();
   return directory;
 }
@@ -45,5 +62,22 @@ it('recovers a cluster during a membership change from nodes that are a majority
   expect(await recoverCluster({ directories, acceptsLoss: false })).toBe(1);
   expect(write.mock.calls.join('')).toContain(
     'The voters are n1, n2, n3, n4, n5. Without n1, n2 and n5 they have no majority',
+  );
+});
+
+it('counts a node that has discarded its state towards a majority', async () => {
+  const directories = [await left('n1', FIRST_VOTERS, []), await discarded('n3', 1, FIRST_VOTERS)];
+  await expect(recoverCluster({ directories, acceptsLoss: true })).rejects.toThrow(
+    'n1 and n3 are a majority',
+  );
+});
+
+// These nodes are a majority of the voters that n1 knows, but n3 does not vote for so short a log.
+it('takes the voters from the snapshot of a discard, if no log reaches it', async () => {
+  const write = vi.spyOn(process.stdout, 'write').mockReturnValue(true);
+  const directories = [await left('n1', FIRST_VOTERS, []), await discarded('n3', 9, ['n3', 'n4', 'n5'])];
+  expect(await recoverCluster({ directories, acceptsLoss: false })).toBe(1);
+  expect(write.mock.calls.join('')).toContain(
+    'The voters are n3, n4, n5. Without n4 and n5 they have no majority',
   );
 });
