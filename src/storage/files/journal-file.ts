@@ -243,7 +243,7 @@ const MESSAGES_BY_CODE: { readonly [code: string]: string } = {
 };
 /** What to do after each kind of failure. */
 export const ADVICE_BY_KIND = {
-  full: 'free some space and start the node again; no acknowledged write is lost. If the other members form a majority, you can also start this one with an empty directory',
+  full: 'free some space and start the node again; no acknowledged write is lost. If the other members form a majority, and their data fit on this disk, you can also start this one with an empty directory',
   // LMDB also reports an input/output error for a write that a quota or a file size limit has cut short.
   io: 'check the device, the disk quota and the file size limit, and start the node again; it then verifies every acknowledged write',
   // After a failed sync, Linux no longer knows which pages were not written. A second sync would report success.

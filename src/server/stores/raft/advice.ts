@@ -61,7 +61,7 @@ export function describeMemberDisk(
 }
 
 export function describeStall(node: string): string {
-  return `${node} applies no committed entries, so it serves no streams; unless it is receiving a snapshot, check its disk`;
+  return `${node} applies no committed entries, so it serves no streams; unless it has no leader or is receiving a snapshot, check its disk`;
 }
 
 export function describeLackOfSpace(id: string, consequence = 'so it takes no checkpoints'): string {
