@@ -55,8 +55,8 @@ export function describeMemberDisk(
 ): string {
   if (!isReceivingSnapshot) return describeFullDisk(member, use);
   return (
-    `the disk of ${member} is almost full (${formatBytes(use.freeBytes)} of ${formatBytes(use.totalBytes)} are free) while it ` +
-    `receives a snapshot. ${member} makes room by itself, and needs more space only if the snapshot alone does not fit`
+    `the disk of ${member} is almost full (${formatBytes(use.freeBytes)} of ${formatBytes(use.totalBytes)} are free) because ` +
+    `of a snapshot. ${member} makes room by itself, and needs more space only if the snapshot alone does not fit`
   );
 }
 

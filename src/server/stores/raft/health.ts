@@ -23,6 +23,9 @@ import type { MemberDisk } from './growth-gate.ts';
 import { differs, type Scrubber, type ScrubResult } from './scrubber.ts';
 import type { ServedReplica } from './state/served-state.ts';
 
+/** The state that a snapshot replaces is removed in the background, and usually fills the disk for less than this time. */
+const OLD_STATE_REMOVAL_MS = 10_000;
+
 /** `DiskUse` as health reports and `GET /status` encode it. */
 type DiskReport = Omit<DiskUse, 'headroomBytes'> & { readonly roomBytes: number };
 
@@ -167,6 +170,7 @@ export class HealthMonitor {
   } | null = null;
   #hasLoggedLackOfSpace = false;
   #hasLoggedReplay = false;
+  #lastChunkMs = Number.NEGATIVE_INFINITY;
   #reportedHeadroomBytes = 0;
 
   constructor(deps: HealthDependencies) {
@@ -358,8 +362,19 @@ export class HealthMonitor {
     return this.#deps.disk?.use;
   }
 
+  /** True while this node receives a snapshot, and until it has had time to remove the state that the snapshot replaces. */
+  get isReceivingSnapshot(): boolean {
+    return this.#hasChunks || this.#deps.nowMs() - this.#lastChunkMs < OLD_STATE_REMOVAL_MS;
+  }
+
+  get #hasChunks(): boolean {
+    return this.#deps.replica.raft.snapshot.context.snapshots.incoming !== null;
+  }
+
   /** Measures this node's disk now; undefined without a data directory. */
   measureDisk(): DiskUse | undefined {
+    // A follower with an old state measures its disk at each chunk of a snapshot.
+    if (this.#hasChunks) this.#lastChunkMs = this.#deps.nowMs();
     this.#deps.disk?.measure();
     this.#reportChangedHeadroom();
     return this.ownDisk;
@@ -475,7 +490,7 @@ export class HealthMonitor {
       etcdUrl: this.#etcdUrl,
       appliedIndex: state.appliedIndex,
       hasLog: lastIndex(log) > 0 || snapshots.incoming !== null,
-      isReceivingSnapshot: snapshots.incoming !== null,
+      isReceivingSnapshot: this.isReceivingSnapshot,
       isRecovering: isRecovering(raft.snapshot.context),
       isStalled: this.isStalled,
       lacksRoomForDeletions: this.lacksSpaceForDeletions,

@@ -237,7 +237,7 @@ export class NetworkNode extends ClusterNode implements ServedNode {
   }
 
   get #isReceivingSnapshot(): boolean {
-    return this.failure === null && this.replica.raft.snapshot.context.snapshots.incoming !== null;
+    return this.failure === null && this.#health.isReceivingSnapshot;
   }
 
   #interruptStreams(): void {
