@@ -60,20 +60,19 @@ describe('an idle node', () => {
   });
 
   it.each([
-    { entriesPerSecond: 0, checkpointSecond: 10 },
-    { entriesPerSecond: 10, checkpointSecond: 10 },
-    { entriesPerSecond: 11, checkpointSecond: undefined },
+    { entries: 0, bytes: 0, checkpointSecond: 10 },
+    { entries: 10, bytes: 10_000, checkpointSecond: 10 },
+    { entries: 11, bytes: 1000, checkpointSecond: undefined },
+    { entries: 2, bytes: 11_000, checkpointSecond: undefined },
   ])(
-    'with $entriesPerSecond entries a second takes its checkpoint in second $checkpointSecond',
-    ({ entriesPerSecond, checkpointSecond }) => {
-      const context = { commitIndex: 0 };
+    'with $entries entries and $bytes bytes a second takes a checkpoint in second $checkpointSecond',
+    ({ entries, bytes, checkpointSecond }) => {
       const seconds: number[] = [];
       let second = 0;
-      const replica = { raft: { snapshot: { context } }, saveLongLog: () => seconds.push(second) };
-      const checkpoints = new IdleCheckpoints(replica as never);
+      const checkpoints = new IdleCheckpoints({ saveLongLog: () => seconds.push(second) });
       for (; second < 60; second += 1) {
         checkpoints.tick(1000 * second);
-        context.commitIndex += entriesPerSecond;
+        checkpoints.countApplied(entries, bytes);
       }
       expect(seconds[0]).toBe(checkpointSecond);
     },

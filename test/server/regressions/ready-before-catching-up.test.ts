@@ -105,7 +105,7 @@ it('a follower still reports its progress after its election timeout has expired
     hasLog: true,
     isStalled: false,
     isRecovering: false,
-    replay: null,
+    isReceivingSnapshot: false,
     disk: null,
     followers: [follower],
   };

@@ -1,31 +1,35 @@
 import type { RaftReplica } from '../../../replica/raft/index.ts';
 
 /**
- * A node is idle if its cluster has committed at most `maxEntries` entries within `ms`. A few are allowed, because the
- * leader's housekeeping and the heartbeats of applications never stop.
+ * A node is idle if it applies at most `maxEntries` entries, of at most `maxBytes` together, within `ms`. A few entries are
+ * allowed, because the leader's housekeeping and the heartbeats of applications never stop.
  */
-const IDLE = { ms: 10_000, maxEntries: 100 } as const;
+const IDLE = { ms: 10_000, maxEntries: 100, maxBytes: 100_000 } as const;
 
 /**
  * Takes a checkpoint when the node is idle. Under load, a large state has a long log, because frequent checkpoints would
  * slow down the writes. Without load a checkpoint delays no client, and saves the next start from replaying that log.
  */
 export class IdleCheckpoints {
-  readonly #replica: RaftReplica;
-  /** The time and the commit index at which the current quiet period began. */
-  #quietSince: { readonly ms: number; readonly index: number } | null = null;
+  readonly #replica: Pick<RaftReplica, 'saveLongLog'>;
+  /** When the current period began, and what the node has applied since. */
+  #period = { sinceMs: Number.NEGATIVE_INFINITY, entries: Number.POSITIVE_INFINITY, bytes: 0 };
 
-  constructor(replica: RaftReplica) {
+  constructor(replica: Pick<RaftReplica, 'saveLongLog'>) {
     this.#replica = replica;
+  }
+
+  countApplied(entries: number, bytes: number): void {
+    this.#period.entries += entries;
+    this.#period.bytes += bytes;
   }
 
   /** Call it about once a second. */
   tick(nowMs: number): void {
-    const { commitIndex } = this.#replica.raft.snapshot.context;
-    const since = this.#quietSince;
-    const isQuiet = since !== null && commitIndex - since.index <= IDLE.maxEntries;
-    if (isQuiet && nowMs - since.ms < IDLE.ms) return;
+    const { sinceMs, entries, bytes } = this.#period;
+    const isQuiet = entries <= IDLE.maxEntries && bytes <= IDLE.maxBytes;
+    if (isQuiet && nowMs - sinceMs < IDLE.ms) return;
     if (isQuiet) this.#replica.saveLongLog();
-    this.#quietSince = { ms: nowMs, index: commitIndex };
+    this.#period = { sinceMs: nowMs, entries: 0, bytes: 0 };
   }
 }

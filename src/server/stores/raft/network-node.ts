@@ -221,6 +221,7 @@ export class NetworkNode extends ClusterNode implements ServedNode {
       const bytes = entries.reduce((sum, entry) => sum + entry.bytes, 0);
       this.#health.countApplied(bytes);
       this.#gate.countApplied(bytes);
+      this.#idleCheckpoints?.countApplied(entries.length, bytes);
       this.#freeHistory();
       this.#freePinnedRecords();
       const index = this.replica.stateMachine.revision;
