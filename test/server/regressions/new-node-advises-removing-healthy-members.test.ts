@@ -18,7 +18,7 @@ it('advises removing a member only after it has been silent for five seconds', (
   };
   const replica = { raft: { snapshot: { context } }, state: { appliedIndex: 0 } };
   let nowMs = 60_000;
-  const deps = { id: 'n1', replica, disk: null, scrubber: {}, nowMs: () => nowMs };
+  const deps = { id: 'n1', replica, disk: null, scrubber: {}, deletions: {}, nowMs: () => nowMs };
   const monitor = new HealthMonitor(deps as unknown as HealthDependencies);
 
   nowMs += 4999;

@@ -91,7 +91,7 @@ it('a follower still reports its progress after its election timeout has expired
     snapshots: { recovering: 0 },
   };
   const replica = { raft: { snapshot: { context } }, state: { appliedIndex: 0 } };
-  const deps = { id: 'n3', replica, disk: null, scrubber: {}, nowMs: () => 0 };
+  const deps = { id: 'n3', replica, disk: null, scrubber: {}, deletions: {}, nowMs: () => 0 };
   const monitor = new HealthMonitor(deps as unknown as HealthDependencies);
   const rates = { receivedBytesPerSecond: 10, writtenBytesPerSecond: 20 };
   const follower = {

@@ -1,12 +1,12 @@
 import * as v from 'valibot';
 import { parseJson } from '../../../../machines/json.ts';
 import { lastIndex } from '../../../../machines/raft/log.ts';
-import { isQuorum, isVoter, reachedByQuorum } from '../../../../machines/raft/membership.ts';
+import { isVoter } from '../../../../machines/raft/membership.ts';
 import { isRecovering } from '../../../../machines/raft/recovery.ts';
 import type { Line } from '../../../host/lines.ts';
 import { packageVersion } from '../../../host/package.ts';
 import { describeReplay } from '../../../replica/raft/index.ts';
-import { type DiskUse, spaceForDeletions } from '../../../storage/files/disk-space.ts';
+import type { DiskUse } from '../../../storage/files/disk-space.ts';
 import type { Notice } from '../../../wire/notice.ts';
 import type { PeerTransport } from '../../transport/peer-transport.ts';
 import type { DiskWatch } from '../disk-watch.ts';
@@ -18,8 +18,7 @@ import {
   describeStall,
 } from './advice.ts';
 import { type CatchUp, describeCatchUp, LagMeter } from './catch-up.ts';
-import { limitDeletions } from './compaction.ts';
-import type { MemberDisk } from './growth-gate.ts';
+import type { DeletionCapacity } from './deletion-capacity.ts';
 import { differs, type Scrubber, type ScrubResult } from './scrubber.ts';
 import type { ServedReplica } from './state/served-state.ts';
 
@@ -106,7 +105,7 @@ const REPORT = v.object({
     }),
   ),
 });
-type Report = v.InferOutput<typeof REPORT>;
+export type Report = v.InferOutput<typeof REPORT>;
 const MESSAGE = v.object({ report: REPORT });
 const MESSAGE_START = '{"report":';
 /** The response to a report from a node that is no member. The leader's log no longer reaches such a node. */
@@ -122,10 +121,6 @@ const STALE_MS = 5000;
 const STALL_TICKS = 5;
 /** The interval at which the progress of a lagging follower is logged. */
 const PROGRESS_MS = 5000;
-/** `DeletedBytes` assumes the worst case. Neighbouring keys share pages, and need less by this factor. */
-const DELETION_MARGIN = 8;
-/** What a node that can take no checkpoint holds at most, in multiples of its heap limit. */
-const MAX_UNSAVED = { deletions: 2, log: 1 / 32 } as const;
 
 /** When a catch-up was logged, whether the line said "too slow", and the index that the follower had applied. */
 type LoggedCatchUp = { readonly atMs: number; readonly isTooSlow: boolean; readonly appliedIndex: number };
@@ -137,17 +132,18 @@ export type HealthDependencies = {
   /** Tracks how full the disk is. Null if the node has no data directory. */
   readonly disk: DiskWatch | null;
   readonly scrubber: Pick<Scrubber, 'latest'>;
-  readonly heapBytes: number;
+  readonly deletions: DeletionCapacity;
   nowMs(): number;
   notify(notice: Notice): void;
 };
 
 /**
  * Collects the health of all members. Each member sends a report to the others once a second, over the same connections
- * as Raft. The limits in the reports count by majority, like votes. Raft's safety does not depend on them: it uses only
- * a follower's free space, to limit the backlog that it retains.
+ * as Raft. `GET /status` shows the reports, and `QuorumSpace` derives the cluster's limits from them.
  */
 export class HealthMonitor {
+  /** Increases with each tick and each received report, so that a result that depends on them can be cached. */
+  updateCount = 0;
   readonly #deps: HealthDependencies;
   readonly #startedMs: number;
   readonly #meter = new LagMeter();
@@ -161,14 +157,6 @@ export class HealthMonitor {
   #standstill = { index: 0, ticks: 0 };
   /** The members that were stalled or catching up at the latest tick. */
   #lagging: readonly MemberHealth[] = [];
-  #deletionLimit: number | undefined;
-  /** The latest result of `findLimitingDisk`, which each write asks for. A report or a tick clears it. */
-  #limitingDisk: {
-    readonly own: DiskUse | undefined;
-    readonly membership: object;
-    readonly result: MemberDisk | null;
-  } | null = null;
-  #hasLoggedLackOfSpace = false;
   #hasLoggedReplay = false;
   #lastChunkMs = Number.NEGATIVE_INFINITY;
   #reportedHeadroomBytes = 0;
@@ -182,7 +170,7 @@ export class HealthMonitor {
   tick(): void {
     const { replica, nowMs } = this.#deps;
     const { context } = replica.raft.snapshot;
-    const reachable = context.peers.filter((peer) => this.#reportOf(peer) !== null);
+    const reachable = context.peers.filter((peer) => this.reportOf(peer) !== null);
     this.#followers = this.#meter.measure(
       context,
       reachable,
@@ -190,13 +178,12 @@ export class HealthMonitor {
       nowMs(),
     );
     this.#deps.disk?.tick();
-    this.#deletionLimit = undefined;
+    this.#deps.deletions.tick();
     this.#checkProgress();
     this.#lagging = this.#members().filter(
-      ({ id, catchUp }) => catchUp !== null || this.#reportOf(id)?.isStalled,
+      ({ id, catchUp }) => catchUp !== null || this.reportOf(id)?.isStalled,
     );
-    this.#limitingDisk = null;
-    this.#logLackOfSpace();
+    this.updateCount += 1;
     this.sendReport();
     this.#logReplay();
     this.#logCatchUps();
@@ -213,68 +200,15 @@ export class HealthMonitor {
     const { commitIndex, peers } = replica.raft.snapshot.context;
     const index = replica.state.appliedIndex;
     const isBehind =
-      index < Math.max(commitIndex, ...peers.map((peer) => this.#reportOf(peer)?.appliedIndex ?? 0));
+      index < Math.max(commitIndex, ...peers.map((peer) => this.reportOf(peer)?.appliedIndex ?? 0));
     const standsStill = isBehind && index === this.#standstill.index && !replica.isApplying;
     this.#standstill = { index, ticks: standsStill ? this.#standstill.ticks + 1 : 0 };
     if (this.#standstill.ticks === STALL_TICKS) notify({ kind: 'slow follower', text: describeStall(id) });
   }
 
-  /** True if this node has applied deletions that its disk cannot record, as when it was down while they were accepted. */
-  get lacksSpaceForDeletions(): boolean {
-    const { disk, replica } = this.#deps;
-    // Keys that are deleted before the first checkpoint never reach the database.
-    if (disk === null || replica.raft.snapshot.context.snapshots.checkpoint === null) return false;
-    return (
-      replica.stateMachine.keys.deletedBytes.unsavedBytes > DELETION_MARGIN * spaceForDeletions(disk.use)
-    );
-  }
-
-  #logLackOfSpace(): void {
-    const { id, notify } = this.#deps;
-    const lacksSpace = this.lacksSpaceForDeletions;
-    if (lacksSpace && !this.#hasLoggedLackOfSpace)
-      notify({ kind: 'disk full', text: describeLackOfSpace(id) });
-    this.#hasLoggedLackOfSpace = lacksSpace;
-  }
-
-  /** Returns the total of `DeletedBytes` that a majority has capacity for; undefined if no member has a disk. */
-  findDeletionLimit(): number | undefined {
-    return this.#findQuorumLimit(this.#ownDeletionLimit(), (report) => report.deletionLimit)?.limit;
-  }
-
-  /**
-   * Whether deleted values take more space than some member has left, and each such member can record a further purge
-   * now. A purge leaves half of a member's limit to the deletions of clients. The member takes a checkpoint beyond that.
-   */
-  get isPurgeDue(): boolean {
-    const { id: self, replica, heapBytes } = this.#deps;
-    const { unpurgedBytes, deletedBytes } = replica.stateMachine.keys;
-    let isNeeded = false;
-    for (const id of [self, ...replica.raft.snapshot.context.peers]) {
-      const { disk, deletionLimit = 0, lacksRoomForDeletions } = this.#reportOf(id) ?? {};
-      // A member that takes no checkpoints must not delay the purge for the others.
-      const takesCheckpoints = !lacksRoomForDeletions && !this.#lagging.some((member) => member.id === id);
-      if (!disk || unpurgedBytes <= disk.roomBytes || !takesCheckpoints) continue;
-      if (deletionLimit - deletedBytes.totalBytes < limitDeletions(decodeDiskUse(disk), heapBytes) / 2)
-        return false;
-      isNeeded = true;
-    }
-    return isNeeded;
-  }
-
-  /** Returns the fullest disk of the majority that has the most space; null if no member has a disk. */
-  findLimitingDisk(): MemberDisk | null {
-    const own = this.#deps.disk?.use;
-    const { membership } = this.#deps.replica.raft.snapshot.context;
-    const known = this.#limitingDisk;
-    if (known !== null && known.own === own && known.membership === membership) return known.result;
-    this.#limitingDisk = { own, membership, result: this.#chooseLimitingDisk(own) };
-    return this.#limitingDisk.result;
-  }
-
-  /** The space left on this node's disk, or on the limiting disk if that has less. */
-  get lowestHeadroomBytes(): number {
-    return Math.min(this.ownDisk?.headroomBytes ?? 0, this.findLimitingDisk()?.disk.headroomBytes ?? 0);
+  /** Whether a member was stalled or catching up at the latest tick. */
+  isLagging(node: string): boolean {
+    return this.#lagging.some(({ id }) => id === node);
   }
 
   /** The space that each other member had left at its latest report, however old that is. */
@@ -283,55 +217,6 @@ export class HealthMonitor {
       report.disk === null ? [] : [[id, report.disk.roomBytes]],
     );
     return Object.fromEntries(pairs);
-  }
-
-  #chooseLimitingDisk(own: DiskUse | undefined): MemberDisk | null {
-    const id = this.#findQuorumLimit(own?.headroomBytes, (report) => report.disk?.roomBytes)?.id;
-    if (id === undefined) return null;
-    if (id === this.#deps.id) return { id, disk: own! };
-    return { id, disk: decodeDiskUse(this.#reports.get(id)?.report.disk as DiskReport) };
-  }
-
-  /**
-   * True if every quorum includes a member that reports a full disk. A member that lags or sends no reports may have
-   * space, so it delays writes, but does not make the cluster full.
-   */
-  get isClusterFull(): boolean {
-    const { id: self, replica, disk } = this.#deps;
-    const isFull = (id: string) => (id === self ? disk?.use : this.#reportOf(id)?.disk)?.isFull === true;
-    const { membership } = replica.raft.snapshot.context;
-    return membership.voters.length > 0 && !isQuorum(membership, (id) => !isFull(id));
-  }
-
-  /**
-   * Returns the highest limit that a quorum of voters allows, and a member that has it. While too few of them
-   * report one, as just after a start, that is this node's own.
-   */
-  #findQuorumLimit(own: number | undefined, select: (report: Report) => number | undefined) {
-    const { id: self, replica } = this.#deps;
-    const { membership, peers } = replica.raft.snapshot.context;
-    const limits = new Map([[self, own]]);
-    for (const peer of peers) {
-      const report = this.#reportOf(peer);
-      if (report !== null) limits.set(peer, select(report));
-    }
-    const limit = reachedByQuorum(membership, (id) => {
-      const reported = limits.get(id) ?? Number.NEGATIVE_INFINITY;
-      if (!this.#lagging.some((member) => member.id === id)) return reported;
-      // Its backlog may need all the space that it reports, so it outvotes no other member.
-      return Math.min(reported, ...[...limits.values()].filter((other) => other !== undefined));
-    });
-    for (const [id, reported] of limits) if (reported === limit) return { id, limit };
-    return own === undefined ? undefined : { id: self, limit: own };
-  }
-
-  /** It changes only with a tick, so that it never combines a new checkpoint with the free space before that. */
-  #ownDeletionLimit(): number | undefined {
-    const { disk, replica, heapBytes } = this.#deps;
-    if (disk !== null)
-      this.#deletionLimit ??=
-        replica.stateMachine.keys.deletedBytes.savedBytes + limitDeletions(disk.use, heapBytes);
-    return this.#deletionLimit;
   }
 
   announceEtcd(url: string): void {
@@ -344,17 +229,6 @@ export class HealthMonitor {
     this.#meter.countWritten(bytes);
     this.#deps.disk?.countWritten(bytes);
     this.#reportChangedHeadroom();
-    this.#haltIfChangesFillHeap();
-  }
-
-  /** Only a checkpoint frees their memory. A node that waited for space instead could still be elected. */
-  #haltIfChangesFillHeap(): void {
-    const { id, replica, heapBytes } = this.#deps;
-    const fits =
-      replica.stateMachine.keys.deletedBytes.unsavedBytes <= MAX_UNSAVED.deletions * heapBytes &&
-      replica.unsavedBytes <= MAX_UNSAVED.log * heapBytes;
-    if (fits || !this.lacksSpaceForDeletions) return;
-    replica.halt(describeLackOfSpace(id, 'and its changes do not fit in its memory'));
   }
 
   /** The latest measurement of this node's disk; undefined without a data directory. */
@@ -391,12 +265,12 @@ export class HealthMonitor {
 
   /** Returns the latest scrub that a member has reported. */
   scrubOf(node: string): ScrubResult | undefined {
-    return this.#reportOf(node)?.audit;
+    return this.reportOf(node)?.audit;
   }
 
   /** Reports whether a member has log entries or a part of a snapshot. Returns null if it has sent no recent health report. */
   hasLog(node: string): boolean | null {
-    return this.#reportOf(node)?.hasLog ?? null;
+    return this.reportOf(node)?.hasLog ?? null;
   }
 
   /** Extracts and stores the health reports from a peer's incoming lines, and returns the remaining lines. */
@@ -413,7 +287,7 @@ export class HealthMonitor {
     if (!message.success) return;
     const { report } = message.output;
     this.#reports.set(from, { report, heardMs: this.#deps.nowMs() });
-    this.#limitingDisk = null;
+    this.updateCount += 1;
     const { leader, peers } = replica.raft.snapshot.context;
     const knowsMembers = leader !== null && replica.readGate.obstacle === null;
     if (knowsMembers && !peers.includes(from)) transport.send(from, NOT_A_MEMBER);
@@ -425,7 +299,7 @@ export class HealthMonitor {
     const members = this.#members();
     const warnings = members.flatMap((member) => this.#warningsOf(member));
     if (leader === null)
-      warnings.unshift(describeMissingLeader(id, membership, (member) => this.#reportOf(member)));
+      warnings.unshift(describeMissingLeader(id, membership, (member) => this.reportOf(member)));
     return { node: id, leader, term, members, warnings };
   }
 
@@ -434,9 +308,9 @@ export class HealthMonitor {
     const { leader, membership, peers } = replica.raft.snapshot.context;
     // A slow link also delays heartbeats, so a follower may know no leader. The leader's last report still holds then.
     const reporters = leader === null ? peers : [leader];
-    const followers = reporters.flatMap((id) => this.#reportOf(id)?.followers ?? []);
+    const followers = reporters.flatMap((id) => this.reportOf(id)?.followers ?? []);
     return [self, ...peers].toSorted().map((id) => {
-      const report = this.#reportOf(id);
+      const report = this.reportOf(id);
       const follower = followers.find((one) => one.id === id);
       const role = isVoter(membership, id) ? 'follower' : 'learner';
       return {
@@ -456,11 +330,11 @@ export class HealthMonitor {
   #warningsOf({ id, isReachable, version, lagEntries, catchUp, disk }: MemberHealth): string[] {
     if (!isReachable) return [this.#describeSilence(id)];
     const warnings: string[] = [];
-    if (this.#reportOf(id)?.lacksRoomForDeletions) warnings.push(describeLackOfSpace(id));
-    if (disk?.isFull) warnings.push(describeMemberDisk(id, disk, this.#reportOf(id)!.isReceivingSnapshot));
+    if (this.reportOf(id)?.lacksRoomForDeletions) warnings.push(describeLackOfSpace(id));
+    if (disk?.isFull) warnings.push(describeMemberDisk(id, disk, this.reportOf(id)!.isReceivingSnapshot));
     if (catchUp !== null) warnings.push(describeCatchUp(id, lagEntries ?? 0, catchUp));
-    if (this.#reportOf(id)?.isStalled && !catchUp?.snapshot) warnings.push(describeStall(id));
-    if (this.#reportOf(id)?.isRecovering) warnings.push(`${id} does not vote until it has the whole log`);
+    if (this.reportOf(id)?.isStalled && !catchUp?.snapshot) warnings.push(describeStall(id));
+    if (this.reportOf(id)?.isRecovering) warnings.push(`${id} does not vote until it has the whole log`);
     if (differs(this.scrubOf(id), this.#deps.scrubber.latest))
       warnings.push(
         `${id} and ${this.#deps.id} have different data; back up both. If the other members form a majority, restart the wrong one with an empty directory`,
@@ -476,7 +350,8 @@ export class HealthMonitor {
       : describeSilence(id, this.#deps.replica.raft.snapshot.context.leader !== null);
   }
 
-  #reportOf(node: string): Report | null {
+  /** Returns the report of a member, which may be this node; null if it has sent no recent one. */
+  reportOf(node: string): Report | null {
     if (node === this.#deps.id) return this.#ownReport();
     const heard = this.#reports.get(node);
     return heard !== undefined && this.#deps.nowMs() - heard.heardMs < STALE_MS ? heard.report : null;
@@ -493,9 +368,9 @@ export class HealthMonitor {
       isReceivingSnapshot: this.isReceivingSnapshot,
       isRecovering: isRecovering(raft.snapshot.context),
       isStalled: this.isStalled,
-      lacksRoomForDeletions: this.lacksSpaceForDeletions,
+      lacksRoomForDeletions: this.#deps.deletions.lacksSpace,
       audit: this.#deps.scrubber.latest,
-      deletionLimit: this.#ownDeletionLimit(),
+      deletionLimit: this.#deps.deletions.limit,
       disk: this.#deps.disk && encodeDiskUse(this.#deps.disk.use),
       followers: this.#followers,
     };

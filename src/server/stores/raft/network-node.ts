@@ -1,6 +1,6 @@
 import { type Observable, Subject } from 'rxjs';
-import { invariant } from '../../../../machines/assert.ts';
 import { ERROR } from '../../../../machines/error-codes.ts';
+import type { Entry } from '../../../../machines/raft/events.ts';
 import { isMember } from '../../../../machines/raft/membership.ts';
 import { hasActiveMajority } from '../../../../machines/raft/replication.ts';
 import type { RaftSettings } from '../../../../machines/raft/settings.ts';
@@ -23,7 +23,7 @@ import type { Executor } from '../../actors/executor/executor.ts';
 import type { ActorTypes } from '../../actors/model/actor-types.ts';
 import type { Measurement } from '../../actors/step/actor-monitor.ts';
 import type { PeerState, PeerTransport } from '../../transport/peer-transport.ts';
-import { notSupported, operationFailed, unavailable } from '../../util/http-error.ts';
+import { notSupported } from '../../util/http-error.ts';
 import { type ClientOperation, SCRUB } from '../../wire/operations.ts';
 import { servedProtocol } from '../../wire/served-shapes.ts';
 import { DiskWatch } from '../disk-watch.ts';
@@ -33,10 +33,13 @@ import { timed } from '../timed-disk.ts';
 import { describeMemberDisk } from './advice.ts';
 import { Bootstrap } from './bootstrap.ts';
 import { type Compaction, Compactor } from './compaction.ts';
+import { DeletionCapacity } from './deletion-capacity.ts';
 import { canGrow, GrowthGate } from './growth-gate.ts';
 import { type ClusterHealth, HealthMonitor, REPORT_MS } from './health.ts';
 import { IdleCheckpoints } from './idle-checkpoints.ts';
 import { CLIENT, ClusterNode, type ClusterNodeOptions, type ClusterPorts } from './node.ts';
+import { Purger } from './purger.ts';
+import { QuorumSpace } from './quorum-space.ts';
 import { checkReadiness, describeRemoval, findStreamObstacle } from './readiness.ts';
 import { isOutvoted, Scrubber } from './scrubber.ts';
 import type { Invitation, ServedNode } from './served-node.ts';
@@ -87,8 +90,6 @@ const KEPT_HISTORY_BYTES = 256 * 1024;
 const KEPT_PINNED_BYTES = 1024 * 1024;
 /** Snapshot transfers that had to start again may keep more, up to this share of the disk. */
 const MAX_TRANSFER_SHARE = 1 / 8;
-/** How long a purge waits for a checkpoint to free space. */
-const PURGE_STALL_MS = 30_000;
 /** At shutdown, the maximum time to wait for a checkpoint that saves the next start much work. */
 const LAST_CHECKPOINT_MS = 10_000;
 /**
@@ -114,6 +115,9 @@ export class NetworkNode extends ClusterNode implements ServedNode {
   readonly #wire: PeerWire;
   readonly #timers: Clock['timers'];
   readonly #health: HealthMonitor;
+  readonly #deletions: DeletionCapacity;
+  readonly #quorumSpace: QuorumSpace;
+  readonly #purger: Purger;
   readonly #gate: GrowthGate;
   readonly #scrubber: Scrubber;
   readonly #bootstrap: Bootstrap;
@@ -125,8 +129,6 @@ export class NetworkNode extends ClusterNode implements ServedNode {
   #isFreeingHistory = false;
   /** How often a lack of space has restarted snapshot transfers, since no follower last needed one. */
   #transferRestarts = 0;
-  /** The block of values at which the purge for a full disk continues; null while an entry is on its way. */
-  #nextPurgedBlock: number | null = 0;
 
   constructor(options: NetworkNodeOptions) {
     const { id, voters, joins, storage, transport, types, executor, maxPromises, settings } = options;
@@ -166,9 +168,9 @@ export class NetworkNode extends ClusterNode implements ServedNode {
             freeBytesByPeer: this.#health.listPeerHeadroom(),
           }),
           isDiskFull: () => this.#health.measureDisk()?.isFull === true,
-          getHeadroomBytes: () => this.#health.lowestHeadroomBytes,
+          getHeadroomBytes: () => this.#quorumSpace.lowestHeadroomBytes,
         }),
-        findDeletionLimit: () => this.#health.findDeletionLimit(),
+        findDeletionLimit: () => this.#findDeletionLimit(),
         settings,
         types,
         store: { mode: 'lww', incarnationId: randomId(), gossipIntervalMs: 500, tombstoneGraceMs: 0 },
@@ -192,22 +194,34 @@ export class NetworkNode extends ClusterNode implements ServedNode {
     const { stateMachine } = this.replica;
     stateMachine.onScrub = (index) => scrubber.begin(index, stateMachine.items.freeze());
     this.#scrubber = scrubber;
+    const { replica } = this;
+    const deletions = new DeletionCapacity({ id, replica, disk, heapBytes, notify });
+    this.#deletions = deletions;
     this.#health = new HealthMonitor({
       id,
-      replica: this.replica,
+      replica,
       transport,
       disk,
       scrubber,
-      heapBytes,
+      deletions,
       nowMs: clock.nowMs,
       notify,
+    });
+    this.#quorumSpace = new QuorumSpace(id, replica, this.#health);
+    this.#purger = new Purger({
+      id,
+      replica,
+      health: this.#health,
+      heapBytes,
+      submit: (from, done) => this.serve({ type: 'purge', from }, 0, done),
+      reaches: (index) => this.reaches(index, REQUEST_MS),
     });
     this.#gate = new GrowthGate({
       keys: this.replica.stateMachine.keys,
       timers,
       nowMs: clock.nowMs,
       isClusterFull: () => this.isFull,
-      findLimitingDisk: () => (this.failure === null ? this.#health.findLimitingDisk() : null),
+      findLimitingDisk: () => (this.failure === null ? this.#quorumSpace.findLimitingDisk() : null),
       snapshots: () => this.replica.raft.snapshot.context.snapshots,
     });
     this.#bootstrap = new Bootstrap(this.replica, this.#health, isManualInit);
@@ -217,17 +231,7 @@ export class NetworkNode extends ClusterNode implements ServedNode {
     this.#compactor = simulated
       ? null
       : space && disk && new Compactor(this.replica, space, disk, storage.disk);
-    listen(streams.applied, ({ entries }) => {
-      const bytes = entries.reduce((sum, entry) => sum + entry.bytes, 0);
-      this.#health.countApplied(bytes);
-      this.#gate.countApplied(bytes);
-      this.#idleCheckpoints?.countApplied(entries.length, bytes);
-      this.#freeHistory();
-      this.#freePinnedRecords();
-      const index = this.replica.stateMachine.revision;
-      for (const waiting of this.#waiting)
-        if (waiting.index <= index && this.#waiting.delete(waiting)) waiting.resolve(true);
-    });
+    listen(streams.applied, ({ entries }) => this.#onApplied(entries));
     listen(streams.leaderChanges, () => this.#health.sendReport());
     listen(this.failures, () => this.#interruptStreams());
   }
@@ -235,6 +239,23 @@ export class NetworkNode extends ClusterNode implements ServedNode {
   override start(): void {
     super.start();
     this.#watchHealth();
+  }
+
+  #onApplied(entries: readonly Entry[]): void {
+    const bytes = entries.reduce((sum, entry) => sum + entry.bytes, 0);
+    this.#health.countApplied(bytes);
+    this.#deletions.haltIfChangesFillHeap();
+    this.#gate.countApplied(bytes);
+    this.#idleCheckpoints?.countApplied(entries.length, bytes);
+    this.#freeHistory();
+    this.#freePinnedRecords();
+    const index = this.replica.stateMachine.revision;
+    for (const waiting of this.#waiting)
+      if (waiting.index <= index && this.#waiting.delete(waiting)) waiting.resolve(true);
+  }
+
+  #findDeletionLimit(): number | undefined {
+    return this.#quorumSpace.findDeletionLimit(this.#deletions.limit);
   }
 
   get #isReceivingSnapshot(): boolean {
@@ -273,7 +294,7 @@ export class NetworkNode extends ClusterNode implements ServedNode {
       const { progress } = this.replica.raft.snapshot.context;
       if (Object.values(progress).every(({ state }) => state !== 'snapshot')) this.#transferRestarts = 0;
       this.#freePinnedRecords();
-      this.#freeValues();
+      this.#purger.tick();
     });
   }
 
@@ -291,7 +312,7 @@ export class NetworkNode extends ClusterNode implements ServedNode {
 
   /** Drops the history of keys when it takes more space than the majority has left. It holds the deleted values, too. */
   #freeHistory(): void {
-    if (this.#isFreeingHistory || this.#historyFits(this.#health.findLimitingDisk()?.disk)) return;
+    if (this.#isFreeingHistory || this.#historyFits(this.#quorumSpace.findLimitingDisk()?.disk)) return;
     if (this.status().role !== 'leader') return;
     this.#isFreeingHistory = true;
     void this.#dropHistory().finally(() => {
@@ -339,36 +360,6 @@ export class NetworkNode extends ClusterNode implements ServedNode {
     emit(this.#streams.notices, { kind: 'disk full', text });
   }
 
-  /** Purges deleted values while they take more space than a member has left. */
-  #freeValues(): void {
-    const from = this.#nextPurgedBlock;
-    if (from === null || this.status().role !== 'leader' || !this.#health.isPurgeDue) return;
-    this.#nextPurgedBlock = null;
-    this.serve({ type: 'purge', from }, 0, ({ outcome }) => {
-      const next = outcome.type === 'purge_ok' ? outcome.next : from;
-      this.#nextPurgedBlock = next ?? 0;
-      if (next !== null && next !== from) this.#freeValues();
-    });
-  }
-
-  /**
-   * Removes all values that have been deleted so far from their blocks.
-   * @throws HttpError 503 without a leader, or if a full disk allows no progress
-   */
-  async #purgeValues(): Promise<void> {
-    let endMs = monotonicMs() + PURGE_STALL_MS;
-    for (let from: number | null = 0; from !== null; ) {
-      const { outcome, index }: StoreResponse = await this.request({ type: 'purge', from }, 0);
-      if (outcome.type === 'error') throw operationFailed(outcome);
-      invariant(outcome.type === 'purge_ok' && index !== null, 'a purge has its own outcome', () => outcome);
-      await this.reaches(index, REQUEST_MS);
-      if (outcome.next !== from) endMs = monotonicMs() + PURGE_STALL_MS;
-      else if (monotonicMs() < endMs) await pause(POLL_MS);
-      else throw unavailable('the disks have no space to rewrite the remaining values; delete more data');
-      from = outcome.next;
-    }
-  }
-
   /**
    * A checkpoint writes the history's copies of deleted values before it frees the originals. So it waits until the
    * leader has dropped a history that does not fit. A node cannot drop its own, because all must have the same. If
@@ -379,8 +370,9 @@ export class NetworkNode extends ClusterNode implements ServedNode {
   #hasSpaceForCheckpoint(): boolean {
     const disk = this.#health.measureDisk();
     if (disk === undefined) return true;
-    const historyFits = this.#historyFits(disk) || this.#historyFits(this.#health.findLimitingDisk()?.disk);
-    return historyFits && !this.#health.lacksSpaceForDeletions;
+    const historyFits =
+      this.#historyFits(disk) || this.#historyFits(this.#quorumSpace.findLimitingDisk()?.disk);
+    return historyFits && !this.#deletions.lacksSpace;
   }
 
   #historyFits(disk: DiskUse | undefined): boolean {
@@ -401,7 +393,7 @@ export class NetworkNode extends ClusterNode implements ServedNode {
   }
 
   get isFull(): boolean {
-    return this.#health.isClusterFull;
+    return this.#quorumSpace.isClusterFull;
   }
 
   protected override lacksSpace(): boolean {
@@ -409,7 +401,7 @@ export class NetworkNode extends ClusterNode implements ServedNode {
   }
 
   protected override reserveDeletion(bytes: number): boolean {
-    return this.keys.deletedBytes.reserve(bytes, this.#health.findDeletionLimit());
+    return this.keys.deletedBytes.reserve(bytes, this.#findDeletionLimit());
   }
 
   protected override isStalled(): boolean {
@@ -426,7 +418,7 @@ export class NetworkNode extends ClusterNode implements ServedNode {
     const { index } = await this.#dropHistory();
     if (index !== null) await this.reaches(index, REQUEST_MS);
     this.#scrubber.end();
-    if (this.keys.unpurgedBytes > 0) await this.#purgeValues();
+    if (this.keys.unpurgedBytes > 0) await this.#purger.purgeAll();
     return this.#compactor.compact();
   }
 
@@ -461,7 +453,7 @@ export class NetworkNode extends ClusterNode implements ServedNode {
   #softenRefusal(response: StoreResponse): StoreResponse {
     const { outcome, index } = response;
     if (outcome.type !== 'error' || outcome.reason !== 'noRoomToDelete' || this.isFull) return response;
-    if (!this.#health.findLimitingDisk()?.disk.isFull) return response;
+    if (!this.#quorumSpace.findLimitingDisk()?.disk.isFull) return response;
     return { outcome: { type: 'error', code: outcome.code, text: outcome.text }, index };
   }
 

@@ -1,6 +1,7 @@
 import { afterAll, afterEach, beforeAll, expect, it, vi } from 'vitest';
 import { ReadGate } from '../../../../src/replica/raft/read-gate.ts';
 import { HealthMonitor } from '../../../../src/server/stores/raft/health.ts';
+import { QuorumSpace } from '../../../../src/server/stores/raft/quorum-space.ts';
 import type { Fault } from '../../../../src/testing/faults/fault.ts';
 import { ALL_FAULTS, FAULTS } from '../../../../src/testing/faults/index.ts';
 import { givenOf } from '../../../../src/testing/simulator/options.ts';
@@ -51,7 +52,7 @@ const BUGS = soakOnly(
   {
     fault: 'full-member',
     rule: 'a cluster counts as full only if no majority has space',
-    plant: () => vi.spyOn(HealthMonitor.prototype, 'isClusterFull', 'get').mockReturnValue(true),
+    plant: () => vi.spyOn(QuorumSpace.prototype, 'isClusterFull', 'get').mockReturnValue(true),
   },
   {
     fault: 'frozen-member',
