@@ -44,7 +44,10 @@ export const kafka: ProtocolWorkload = {
   name: 'kafka',
   help: 'logs with offsets; no message may be lost, skipped, reordered or duplicated',
   recorded: {
-    operations: ['send', 'poll', 'final_poll', 'commit_offsets', 'list_committed_offsets'],
+    operations: [
+      'send',
+      ...['poll', 'commit_offsets', 'list_committed_offsets'].flatMap((f) => [f, `final_${f}`]),
+    ],
     detectedBy: 'send',
   },
   rule: 'the logs are consistent',
