@@ -1278,6 +1278,15 @@ export const MUTANTS: readonly Mutant[] = [
     test: 'test/testing/model-check/liveness.test.ts',
     title: '',
   },
+  // Skipping the evaluation of a goal changes no verdict.
+  {
+    name: 'monitor: a goal that has held only after the last request is missed',
+    file: 'src/testing/monitor/property-monitor.ts',
+    search: 'else if (this.#isAwaited(property)) this.#postponed.set(this.#checks, this.#readState());',
+    replace: '',
+    test: 'test/testing/monitor/property-monitor.test.ts',
+    title: 'evaluates each property in every state',
+  },
   // The size of a value changes no result.
   {
     name: 'registers: a cas does not load a large value',

@@ -11,6 +11,7 @@ import { show } from '../testing/histories/json.ts';
 import { readHistory } from '../testing/histories/parse.ts';
 import { openReport, writeReport } from '../testing/report/file.ts';
 import { HistoryRecording } from '../testing/report/recording.ts';
+import { checkAsRecorded, isCheckerEvent } from '../testing/workloads/checker-event.ts';
 import { WORKLOAD_NAMES, WORKLOADS } from '../testing/workloads/index.ts';
 import { conclude, formatConclusion, judgeHistory, withConclusion } from '../testing/workloads/verdict.ts';
 import type { CheckContext, HistoryVerdict } from '../testing/workloads/workload.ts';
@@ -226,7 +227,7 @@ function check(history: HistoryFile, options: NonNullable<ReturnType<typeof read
   const mode = events.some(({ ts }) => ts !== undefined) ? 'lww' : 'vv';
   const chosen = WORKLOADS.find((one) => one.name === workload.name && one.mode === mode) ?? workload;
   const hasFinalReads = history.isJepsen && workload.recorded?.operations?.includes('final_read');
-  return chosen.check(hasFinalReads ? withFinalRead(events) : events, context);
+  return checkAsRecorded(chosen, hasFinalReads ? withFinalRead(events) : events, context);
 }
 
 function printed(
@@ -281,7 +282,7 @@ class HistoryFile {
       this.isJepsen = isJepsen;
       this.#indexes.push(event.index);
       this.#lines.push(line);
-      this.recording.add(event);
+      if (!isCheckerEvent(event)) this.recording.add(event);
       if (this.firstEvents.length < SAMPLED_EVENTS) this.firstEvents.push(event);
       yield event;
     }

@@ -13,6 +13,12 @@ export function monotonicOriginMs(): number {
   return performance.timeOrigin;
 }
 
+/** The time in which this thread has had nothing to do since its start, in milliseconds. */
+export function idleMs(): number {
+  // The pages check this file with the browser's type of `performance`.
+  return Object(performance).nodeTiming.idleTime;
+}
+
 /** The wall clock, in milliseconds since 1970. It may step back. */
 export function wallMs(): number {
   return Date.now();

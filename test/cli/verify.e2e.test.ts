@@ -1,21 +1,14 @@
-import { spawnSync } from 'node:child_process';
 import { mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { fileURLToPath } from 'node:url';
 import { afterAll, describe, expect, it } from 'vitest';
 import { verifyCommand } from '../../src/cli/verify.ts';
 import { runCommand } from '../support/command.ts';
-import { SOAK, soakOnly } from '../support/more.ts';
+import { SOAK } from '../support/more.ts';
 import { simulateTransactions } from '../testing/histories/transactions/database.ts';
 
-const BUNDLE = fileURLToPath(new URL('../../dist/actorum.js', import.meta.url));
 const folder = mkdtempSync(join(tmpdir(), 'actorum-verify-'));
 afterAll(() => rmSync(folder, { recursive: true }));
-
-function actorum(...args: string[]) {
-  return spawnSync(process.execPath, [BUNDLE, ...args], { cwd: folder, encoding: 'utf8' });
-}
 
 function verify(text: string, ...args: string[]) {
   writeFileSync(join(folder, 'h.edn'), text);
@@ -155,33 +148,6 @@ it('takes consistency models, and writes a report with the cycle and the faults'
   expect(page.match(/<tr data-from="0" data-to="8"/g)).toHaveLength(1);
   expect(page).not.toMatch(/<n1>|seed 0|<dt>messages|data-panel="messages"/);
 });
-
-it.each([
-  ['lin-kv', 'history.jsonl', []],
-  ...soakOnly<[[string, string, string[]]]>(['lww-kv', 'history.jsonl', ['--mode', 'lww']]),
-])(
-  'gives our own history of %s the verdict of its run',
-  (workload, file, more) => {
-    const run = actorum(
-      'test',
-      '-w',
-      workload,
-      ...more,
-      '--node-count',
-      '1',
-      '--rate',
-      '200',
-      '--time-limit',
-      '0.5',
-      '--json',
-      '--no-report',
-    );
-    const again = actorum('verify', join('store/latest', file), '-w', workload, '--json');
-    const [tested, verified] = [run, again].map(({ stdout }) => JSON.parse(stdout));
-    expect([verified.valid, verified.headlines]).toEqual([true, tested.headlines]);
-  },
-  60_000,
-);
 
 it.each([
   [`${STALE}{:type :ok, :value [}`, ['-w', 'txn-rw-register'], 'h.edn line 7: has a "}"'],

@@ -9,11 +9,12 @@ import {
 import { listUnhandledRequests } from '../../maelstrom/protocol/names.ts';
 import { type Cause, isClient, NodeActor, type NodeStep } from '../../maelstrom/protocol/node-actor.ts';
 import { describeMembers, roleOf } from '../../maelstrom/protocol/roles.ts';
+import { ChartError } from '../../maelstrom/protocol/values.ts';
 import { stateText } from '../../runtime/plain-data.ts';
 import { counted, formatSeconds, messageOf } from '../../util/format.ts';
+import { UsageError } from '../../util/usage.ts';
 import { SYNCHRONOUS_DELAY_MS } from '../faults/assumptions.ts';
 import { findBrokenAssumption, type Injection } from '../faults/grammar.ts';
-import type { HistoryEvent } from '../histories/history.ts';
 import { findTransientGoals } from '../model-check/protocol/fault-free-run.ts';
 import { causeOfError, type Failure } from '../workloads/failure.ts';
 import { describeAway, outsideAssumption, type Waiting } from '../workloads/progress.ts';
@@ -22,19 +23,30 @@ import { measureCoverage } from '../workloads/transition-coverage.ts';
 import {
   describeAssumptions,
   evaluate,
-  excuseStopped,
   isLiveness,
   type livenessHorizon,
   type ProtocolProperty,
   satisfies,
 } from '../workloads/user-protocol.ts';
 import { held, type Judgement, limited, unjudged, violated } from '../workloads/verdict.ts';
-import type { HistoryVerdict, Workload } from '../workloads/workload.ts';
+import type { HistoryVerdict } from '../workloads/workload.ts';
+import { ChangeDetector } from './change-detector.ts';
 
 type Invocation = { readonly client: string; readonly node: string; readonly body: AnyEventObject };
 
-/** The shortest time between two looks at the goals. They are evaluated after every step. */
-const POLL_MS = 100;
+/** What the monitor reads of a step. */
+type ObservedStep = Pick<NodeStep, 'taken' | 'timers' | 'sent' | 'completion'>;
+
+/** The arguments of the properties at one check. The goals and the assumption get `inOutage` as their status. */
+type State = { readonly snapshots: NodeSnapshots; readonly status: Status; readonly inOutage: Status };
+
+/** The shortest time between two looks at the goals. A look also covers all steps since the previous one. */
+export const POLL_MS = 100;
+/** A goal that has never been false is sampled each time the number of checks has grown by this factor. */
+const SAMPLE_GROWTH = 1.05;
+/** The evaluation of goals is postponed for at most so many states. */
+const MAX_POSTPONED = 1000;
+const REPLAY = { isStrict: true, isUnfrozen: true };
 /** A long timer extends the horizon only for so many steps, because a fast heartbeat may run beside it. */
 const MAX_STEPS = { deadlineMs: 500_000, stableMs: 20_000 };
 
@@ -53,7 +65,10 @@ class Status {
   }
 }
 
-/** Checks the properties of a protocol after every step of one run. A node that is down keeps its last snapshot. */
+/**
+ * Checks the properties of a protocol in one run: the invariants after every step, and the others only while their
+ * results can matter. A node that is down keeps its last snapshot.
+ */
 export class PropertyMonitor {
   readonly protocol: ProtocolDefinition;
   /** The first violation of a property. */
@@ -71,8 +86,20 @@ export class PropertyMonitor {
   readonly #lastTrue = new Map<ProtocolProperty, number>();
   readonly #lastFalse = new Map<ProtocolProperty, number>();
   #checks = 0;
-  /** The latest result of each property; null if something that they can see has changed since. */
-  #results: readonly boolean[] | null = null;
+  /** The present state, if a property has needed it; null if something that properties can see has changed since. */
+  #state: State | null = null;
+  /** The results that are known for the present state. */
+  readonly #results = new Map<ProtocolProperty, boolean>();
+  /**
+   * The states since the latest request in which a goal may have held, by their checks. Without faults, a goal of
+   * `eventually` counts from the last request on, and only the end of the load shows which one that was.
+   */
+  readonly #postponed = new Map<number, State>();
+  #nextSample = 0;
+  /** Null unless the steps are replayed. All other contexts are frozen. */
+  #detector: ChangeDetector | null = null;
+  /** The check at the latest look at the goals; null while they are not watched. */
+  #lookedAt: number | null = null;
   #readsHistory = false;
   /** The latest snapshot of each node without children. */
   readonly #seen = new Map<string, unknown>();
@@ -104,35 +131,64 @@ export class PropertyMonitor {
    * always form a consistent cut (Chandy and Lamport, "Distributed Snapshots", 1985).
    */
   replay(node: string, cause: Cause & { readings: number[] }): void {
-    const actor =
-      cause.type === 'start' ? new NodeActor(this.protocol, { isStrict: true }) : this.#nodes.get(node)!;
+    const actor = cause.type === 'start' ? new NodeActor(this.protocol, REPLAY) : this.#nodes.get(node)!;
+    this.#detector ??= new ChangeDetector();
+    const detector = this.#detector;
     this.#attempt(() => {
-      const step = withoutConsole(() => actor.step(cause, () => cause.readings.shift() ?? 0));
+      const body = cause.type === 'message' ? cause.body : undefined;
+      const event = cause.type === 'timer' ? actor.timers.get(cause.name)?.event : body;
+      const state = actor.snapshot?.value;
+      let step!: NodeStep;
+      const takeStep = () => {
+        step = withoutConsole(() => actor.step(cause, () => cause.readings.shift() ?? 0));
+      };
+      if (detector.detect(event?.type, () => [body, ...listContexts(actor)], takeStep))
+        throw new ChartError(
+          `${node}, in state "${stateText(state) || 'running'}" on event "${event?.type}": the chart changes its context or an event in place; return a copy from assign(), and run "actorum sim" to find the line`,
+        );
       this.observe(node, cause, step, actor);
     });
   }
 
-  /** Takes a step of a node, or of a client chart. */
-  observe(name: string, cause: Cause, step: NodeStep, actor: NodeActor): void {
-    const isNode = this.#names.includes(name);
+  /** Takes a step of a node, or of a client chart. Only that of a node needs the actor. */
+  observe(name: string, cause: Cause, step: ObservedStep, actor?: NodeActor): void {
+    const isNode = actor !== undefined && this.#names.includes(name);
     if (isNode) this.#nodes.set(name, actor);
-    if (isNode && this.#seen.get(name) !== actor.snapshot) {
+    if (isNode && (this.#seen.get(name) !== actor.snapshot || this.#detector !== null)) {
       this.#seen.set(name, actor.actors.size === 1 ? actor.snapshot : null);
-      this.#results = null;
+      this.#noteChange();
     }
-    if (this.#readsHistory) this.#results = null;
-    for (const transition of step.taken) this.#taken.add(transition);
-    for (const delayMs of step.timers.values())
-      if (Number.isFinite(delayMs)) this.#longestDelayMs = Math.max(this.#longestDelayMs, Number(delayMs));
+    this.noteCoverage(step);
     if (cause.type === 'start') this.down.delete(name);
     const invocation = this.#findInvocation(name, cause);
     if (invocation !== null) {
       const { node } = invocation;
       if (this.#awaited.includes(node)) this.#awaited.splice(this.#awaited.indexOf(node), 1);
       this.#calmSince = this.#checks + 1;
+      this.#postponed.clear();
     }
+    const moment = this.#nextMoment;
     if (this.protocol.properties.length > 0) this.#recordCalls(name, invocation, step);
+    if (moment !== this.#nextMoment) this.#noteCall();
     if (isNode || invocation !== null || step.completion !== null) this.#check();
+  }
+
+  /** A call changes the state, but no result unless a property has read the history. */
+  #noteCall(): void {
+    this.#state = null;
+    if (this.#readsHistory) this.#results.clear();
+  }
+
+  #noteChange(): void {
+    this.#state = null;
+    this.#results.clear();
+  }
+
+  /** Takes those parts of a step whose order does not matter: its transitions, and the delays of its timers. */
+  noteCoverage({ taken, timers }: ObservedStep): void {
+    for (const transition of taken) this.#taken.add(transition);
+    for (const delayMs of timers.values())
+      if (Number.isFinite(delayMs)) this.#longestDelayMs = Math.max(this.#longestDelayMs, Number(delayMs));
   }
 
   /** A call begins when a client chart gets an operation, or else when a node gets the request of a client. */
@@ -142,9 +198,8 @@ export class PropertyMonitor {
     return isRequest ? { client: cause.src, node: name, body: cause.body } : null;
   }
 
-  #recordCalls(name: string, invocation: Invocation | null, { sent, completion }: NodeStep): void {
+  #recordCalls(name: string, invocation: Invocation | null, { sent, completion }: ObservedStep): void {
     const history = this.#history;
-    const now = () => 2 * history.length - this.#openCalls.size + 1;
     const hasCharts = this.protocol.client !== null;
     // As in `check`, the workload's setup is not a part of the history.
     if (invocation !== null && invocation.body.type !== 'topology') {
@@ -155,7 +210,7 @@ export class PropertyMonitor {
         node,
         request: withoutIds(body),
         reply: null,
-        start: now(),
+        start: this.#nextMoment,
         end: Number.POSITIVE_INFINITY,
       };
       if (!this.#openCalls.has(key)) this.#openCalls.set(key, history.push(Object.freeze(call)) - 1);
@@ -163,11 +218,17 @@ export class PropertyMonitor {
     const close = (key: string, reply: AnyEventObject) => {
       const position = this.#openCalls.get(key);
       if (position === undefined) return;
-      history[position] = Object.freeze({ ...history[position]!, reply: withoutIds(reply), end: now() });
+      const end = this.#nextMoment;
+      history[position] = Object.freeze({ ...history[position]!, reply: withoutIds(reply), end });
       this.#openCalls.delete(key);
     };
     if (completion !== null) close(name, completion);
     for (const { dest, body } of sent) close(`${dest} ${body.in_reply_to}`, body);
+  }
+
+  /** The `start` or `end` that the next event of the history gets. */
+  get #nextMoment(): number {
+    return 2 * this.#history.length - this.#openCalls.size + 1;
   }
 
   /** The latest snapshot of each node. All of them must have started. */
@@ -192,7 +253,7 @@ export class PropertyMonitor {
   /** Begins an outage of these nodes, or ends it with an empty list. */
   keepAway(away: readonly string[]): void {
     this.#away = away;
-    this.#results = null;
+    this.#noteChange();
     this.#attempt(() => this.#check());
   }
 
@@ -202,7 +263,7 @@ export class PropertyMonitor {
 
   observeCrash(node: string): void {
     this.down.add(node);
-    this.#results = null;
+    this.#noteChange();
     this.#attempt(() => this.#check());
   }
 
@@ -215,6 +276,19 @@ export class PropertyMonitor {
     // A fault may have lost the request that would have started the protocol.
     if (goals.length === 0 || this.#awaited.some((node) => !this.down.has(node))) return false;
     if (hadFaults) this.#calmSince = this.#checks;
+    this.#look(goals);
+    this.#attempt(() => this.#evaluatePostponed(0));
+    const isDecided = yield* this.#watch(goals, horizonFor);
+    this.#lookedAt = null;
+    return isDecided;
+  }
+
+  #look(goals: readonly ProtocolProperty[]): void {
+    this.#lookedAt = this.#checks;
+    for (const goal of this.#isChecking ? goals : []) this.#attempt(() => this.#evaluateNow(goal));
+  }
+
+  *#watch(goals: readonly ProtocolProperty[], horizonFor: typeof livenessHorizon): Waiting<boolean> {
     const mustStay = goals.some(({ kind }) => kind === 'eventuallyAlways');
     const shortest = horizonFor(0);
     const firstDeadlineMs = horizonFor(this.#longestDelayMs).deadlineMs;
@@ -228,13 +302,16 @@ export class PropertyMonitor {
       const pollMs = Math.max(POLL_MS, now.ms / 100);
       yield { ms: pollMs };
       if (this.#hasLeft) return false;
+      this.#look(goals);
       const unmet = goals.find((goal) => !this.#isMet(goal, now.checks));
       now = { ms: now.ms + pollMs, checks: this.#checks };
       // A backoff that keeps growing would otherwise move the deadline for ever.
       if (now.ms - pollMs <= firstDeadlineMs) horizon = horizonFor(this.#longestDelayMs);
       if (unmet !== undefined) {
         lastUnmet = now;
-        if (hasPassed('deadlineMs', start)) this.#fail(unmet, this.#describeUnmet(unmet, now.ms));
+        if (!hasPassed('deadlineMs', start)) continue;
+        this.#attempt(() => this.#evaluatePostponed(0));
+        this.#fail(unmet, this.#describeUnmet(unmet, now.ms));
       } else if (!mustStay || hasPassed('stableMs', lastUnmet)) {
         if (this.#away.length === 0) this.#watchedMs = now.ms;
         return true;
@@ -243,13 +320,12 @@ export class PropertyMonitor {
     return false;
   }
 
-  /** The history for the workload's checker, which must not blame a node for staying down. */
-  excuseStopped(workload: Workload, history: readonly HistoryEvent[]): readonly HistoryEvent[] {
+  /** The nodes that have crashed for good. The workload's checker must not blame them for staying down. */
+  get stopped(): string[] {
     const { roles } = this.protocol;
-    const stopped = [...this.down].filter(
+    return [...this.down].filter(
       (node) => roleOf(roles, this.#names, node).failures === 'crash-stop' && !this.#away.includes(node),
     );
-    return stopped.length === 0 ? history : excuseStopped(workload, history, stopped);
   }
 
   /**
@@ -347,31 +423,98 @@ export class PropertyMonitor {
     }
   }
 
-  #check(): void {
-    if (this.#nodes.size < this.#names.length || this.#hasLeft) return;
-    this.#checks += 1;
-    if (this.protocol.properties.length === 0 && this.protocol.assuming === null) return;
-    this.#results ??= this.#evaluate();
-    for (const [index, property] of this.protocol.properties.entries())
-      (this.#results[index] ? this.#lastTrue : this.#lastFalse).set(property, this.#checks);
+  get #isChecking(): boolean {
+    return this.#nodes.size === this.#names.length && !this.#hasLeft;
   }
 
-  #evaluate(): boolean[] {
-    const { snapshots } = this;
+  #check(): void {
+    if (!this.#isChecking) return;
+    this.#checks += 1;
+    this.#evaluate();
+  }
+
+  #evaluate(): void {
+    const isNew = this.#state === null;
+    const isSample = this.#checks >= this.#nextSample;
+    if (isSample) this.#nextSample = this.#checks * SAMPLE_GROWTH;
+    for (const property of this.protocol.properties) {
+      if (this.#isDue(property, isSample)) this.#evaluateNow(property);
+      else if (this.#isAwaited(property)) this.#postponed.set(this.#checks, this.#readState());
+    }
+    // A property reads the present state of a child, so a state with children cannot wait.
+    if (this.#postponed.size > 0) this.#evaluatePostponed(this.#hasChildren() ? 0 : MAX_POSTPONED);
+    if (!isNew || this.protocol.assuming === null) return;
+    const { snapshots, inOutage } = this.#readState();
+    this.#hasLeft = !satisfies(this.protocol, 'assuming', snapshots, { down: inOutage.down });
+  }
+
+  /** Whether the result of a property in the present state can change the verdict, or the list of what was not seen. */
+  #isDue(property: ProtocolProperty, isSample: boolean): boolean {
+    const { kind } = property;
+    if (kind === 'always') return true;
+    // A transient goal counts at any moment.
+    if (kind !== 'eventuallyAlways' && !this.#lastTrue.has(property)) return true;
+    if (kind === 'sometimes') return false;
+    const lastFalse = this.#lastFalse.get(property);
+    if (this.#lookedAt === null) return isSample && lastFalse === undefined;
+    // Once it has been false, a goal that must stay true fails the next look in any case.
+    return kind === 'eventually' || (lastFalse ?? 0) < this.#lookedAt;
+  }
+
+  /** Whether a goal is not known to have held since the latest request, although that may matter. */
+  #isAwaited(property: ProtocolProperty): boolean {
+    const { kind } = property;
+    const matters = kind === 'eventually' || (kind === 'eventuallyAlways' && this.#lookedAt !== null);
+    return matters && (this.#lastTrue.get(property) ?? 0) < this.#calmSince;
+  }
+
+  #hasChildren(): boolean {
+    return [...this.#seen.values()].includes(null);
+  }
+
+  #evaluateNow(property: ProtocolProperty): void {
+    const { snapshots, status, inOutage } = this.#readState();
+    const run = () =>
+      this.#results.set(property, evaluate(property, snapshots, isLiveness(property) ? inOutage : status));
+    if (!this.#results.has(property)) this.#refuseChanges(property, run);
+    const holds = this.#results.get(property);
+    (holds ? this.#lastTrue : this.#lastFalse).set(property, this.#checks);
+    if (!holds && property.kind === 'always')
+      this.#fail(property, `"${property.name}" does not hold. ${this.#describeNodes()}`);
+  }
+
+  #refuseChanges(property: ProtocolProperty, run: () => void): void {
+    if (this.#detector === null) return run();
+    if (this.#detector.detect(property, () => [...this.#nodes.values()].flatMap(listContexts), run))
+      throw new UsageError(`the property "${property.name}" changes a context`, 'let it work on a copy');
+  }
+
+  /** Evaluates the awaited goals in the oldest postponed states, until this many are left. */
+  #evaluatePostponed(left: number): void {
+    for (const [check, { snapshots, inOutage }] of this.#postponed) {
+      if (this.#postponed.size <= left) return;
+      this.#postponed.delete(check);
+      for (const goal of check < this.#calmSince ? [] : this.protocol.properties) {
+        if (!this.#isAwaited(goal)) continue;
+        const last = evaluate(goal, snapshots, inOutage) ? this.#lastTrue : this.#lastFalse;
+        last.set(goal, Math.max(check, last.get(goal) ?? 0));
+      }
+    }
+  }
+
+  #readState(): State {
+    if (this.#state !== null) return this.#state;
+    const moment = this.#nextMoment;
     const readHistory = () => {
       this.#readsHistory = true;
-      return Object.freeze([...this.#history]);
+      return Object.freeze(
+        moment === this.#nextMoment ? [...this.#history] : historyAt(moment, this.#history),
+      );
     };
     const status = new Status(this.#listDown([]), readHistory);
     const inOutage = this.#away.length === 0 ? status : new Status(this.#listDown(this.#away), readHistory);
-    const results = this.protocol.properties.map((property) => {
-      const holds = evaluate(property, snapshots, isLiveness(property) ? inOutage : status);
-      if (!holds && property.kind === 'always')
-        this.#fail(property, `"${property.name}" does not hold. ${this.#describeNodes()}`);
-      return holds;
-    });
-    this.#hasLeft = !satisfies(this.protocol, 'assuming', snapshots, { down: inOutage.down });
-    return results;
+    this.#state = { snapshots: this.snapshots, status, inOutage };
+    return this.#state;
   }
 
   /** @param since the check from which on a goal of `eventuallyAlways` must have held */
@@ -406,4 +549,17 @@ export class PropertyMonitor {
     );
     return `The states are: ${states.sort().join(', ')}`;
   }
+}
+
+function listContexts({ actors }: NodeActor): unknown[] {
+  return Array.from(actors.values(), (actor) => actor.getSnapshot().context);
+}
+
+/** A history as it was before this moment. */
+function historyAt(moment: number, history: readonly ClientCall[]): ClientCall[] {
+  return history
+    .filter(({ start }) => start < moment)
+    .map((call) =>
+      call.end < moment ? call : Object.freeze({ ...call, reply: null, end: Number.POSITIVE_INFINITY }),
+    );
 }

@@ -37,7 +37,9 @@ export type RecoveringRun = Pick<
 > & {
   readonly clients: ClientDriver;
   /** Absent if the nodes are not those of a user's protocol. */
-  readonly monitor: PropertyMonitor | undefined;
+  readonly monitor:
+    | Pick<PropertyMonitor, 'protocol' | 'violation' | 'hasLeft' | 'allowsAway' | 'keepAway'>
+    | undefined;
   readonly nodes: readonly string[];
   /** The nodes that get the workload's requests. */
   readonly servers: readonly string[];

@@ -5,14 +5,14 @@ import { createReadings } from '../../maelstrom/protocol/replica.ts';
 import type { Tracer } from '../../trace/tracer.ts';
 import { messageOf } from '../../util/format.ts';
 import type { Prng } from '../../util/prng.ts';
-import type { PropertyMonitor } from '../monitor/property-monitor.ts';
 import { type ReplyShapes, replyProblem } from '../workloads/replies.ts';
 import type { Reply, Request } from '../workloads/workload.ts';
 import type { ProcessClient } from './clients.ts';
 import type { Network } from './network.ts';
+import type { QueuedMonitor } from './queued-monitor.ts';
 
 export type ChartConnectionOptions = {
-  readonly monitor: PropertyMonitor;
+  readonly monitor: QueuedMonitor;
   readonly nodes: readonly string[];
   readonly network: Network;
   readonly replies: ReplyShapes;
@@ -52,9 +52,9 @@ export class ChartConnection implements ProcessClient {
         return () => clearTimeout(timer);
       },
       send: (dest, body) => network.route(id, JSON.stringify({ src: id, dest, body })),
-      onStep(cause, step, actor) {
+      onStep(cause, step) {
         for (const transition of step.transitions) tracer?.step(id, transition);
-        monitor.observe(id, cause, step, actor);
+        monitor.observeClient(id, cause, step);
       },
       onError: (error) => {
         this.#isClosed = true;

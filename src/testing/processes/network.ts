@@ -43,8 +43,8 @@ export type NetworkOptions = {
   readonly onNote?: (node: string, text: string) => void;
   /** Called for every message between nodes when it is sent, also if it will be lost. */
   readonly onPeerMessage?: (message: MaelstromMessage) => void;
-  /** Called when the node of a user's protocol reports a step. Such a report is not part of the traffic. */
-  readonly onStepReport?: ((node: string, body: MaelstromMessage['body']) => void) | undefined;
+  /** Called when the node of a user's protocol reports a step, in a line of this length. That is not traffic. */
+  readonly onStepReport?: ((node: string, body: Body, length: number) => void) | undefined;
   /** Called for every message when it is sent, when it arrives, and when it is lost; `text` has its envelope. */
   readonly onTraffic?: ((event: 'send' | 'recv' | 'lost', text: string) => void) | undefined;
   /** Records every message, and whether it arrived; null without a trace. */
@@ -163,7 +163,7 @@ export class Network {
     if (oddity !== undefined) this.onNote(sender, oddity);
     const { src, dest } = message;
     const { onStepReport } = this.#options;
-    if (dest === MONITOR && onStepReport) return onStepReport(sender, message.body);
+    if (dest === MONITOR && onStepReport) return onStepReport(sender, message.body, line.length);
     if (src !== sender) {
       // Maelstrom's own demo/python/raft.py forwards requests with the client as `src`.
       if (!this.#nodes.has(src) && !this.#clients.has(src) && !this.#services.has(src))

@@ -233,6 +233,7 @@ export function checkRun(
       ...(aimed && run.faults.length > 0 && run.leaders.seen.length === 0 ? [NO_LEADER] : []),
       ...(more > 0 ? [`${more} more findings like these`] : []),
       ...findings.notes,
+      ...run.loadNotes,
       ...(valid !== true && load !== null && !program.isOurs && beyond.length > 0
         ? [`this run had faults that Maelstrom does not inject: ${beyond.join(', ')}`]
         : []),

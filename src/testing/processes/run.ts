@@ -1,7 +1,6 @@
 import { setMaxListeners } from 'node:events';
 import { join } from 'node:path';
-import { sleepActive } from '../../host/clock.ts';
-import type { Cause } from '../../maelstrom/protocol/node-actor.ts';
+import { sleep } from '../../host/clock.ts';
 import { membersByRole } from '../../maelstrom/protocol/roles.ts';
 import { RunTrace } from '../../trace/run-trace.ts';
 import { counted } from '../../util/format.ts';
@@ -14,7 +13,7 @@ import type { Circumstances } from '../histories/index.ts';
 import { Recovery } from '../monitor/recovery.ts';
 import type { RunSource } from '../report/source.ts';
 import { clientTimeoutMs } from '../workloads/maelstrom.ts';
-import { describeAway, FINAL_READS_MS, type Waiting } from '../workloads/progress.ts';
+import { describeAway, FINAL_READS_MS, type Stall, type Waiting } from '../workloads/progress.ts';
 import type { Recorder } from '../workloads/recorder.ts';
 import type { ReplyShapes } from '../workloads/replies.ts';
 import { isLiveness } from '../workloads/user-protocol.ts';
@@ -26,9 +25,11 @@ import { Client, ProcessClients, SamplingRecorder } from './clients.ts';
 import { NO_LINE_BREAK, ProcessCluster, StartError } from './cluster.ts';
 import { FaultyProcesses } from './faulty-processes.ts';
 import { type ProcessFinding, ProcessFindings } from './findings.ts';
+import { LagMeter } from './lag-meter.ts';
 import { LeaderWatch } from './leader-watch.ts';
 import { Network } from './network.ts';
 import { Pace } from './pace.ts';
+import { QueuedMonitor, type StepReport } from './queued-monitor.ts';
 import { awaitAgreement, awaitAllReplies, awaiting, type RecoveryOptions, waitFor } from './recovery.ts';
 import { argsOf, type RunDependencies, type RunOptions } from './run-options.ts';
 import { WallClocks } from './wall-clocks.ts';
@@ -40,13 +41,16 @@ const SETTLE_TIMEOUT_MS = 10_000;
 const FIRST_CLIENT = 2_000_001;
 /** The most that the timers of a protocol add to the time for which its goals are watched. */
 const MAX_TIMER_WAIT_MS = 60_000;
+/** After an interrupt, the steps that wait in the queue are checked for this long. */
+const INTERRUPTED_CHECK_MS = 1000;
 const ONLY_ERRORS = 'responds only with errors after the load, which Maelstrom allows';
 const UNHOOKED =
   'has a correct clock, unless it reads $ACTORUM_CLOCK_FILE: clock-skew has hooks only for Node, Python and Ruby';
 
 /**
  * One run: a cluster under load and faults, from its start to its end. Failures of nodes never throw here; they become
- * findings. Load, faults and timeouts do not count time in which this process is stalled, because no message moves then.
+ * findings. Load and faults follow the wall clock. Timeouts do not count time in which this process is stalled, because
+ * no message moves then.
  */
 export class ProcessRun {
   readonly options: RunOptions;
@@ -59,11 +63,14 @@ export class ProcessRun {
   readonly network: Network;
   /** The time of load and faults. Null until the load is over, and if the cluster did not start. */
   load: RunSource['load'] = null;
+  /** How the load has differed from the one that the options describe. */
+  readonly loadNotes: string[] = [];
   readonly #deps: RunDependencies;
+  readonly #monitor: QueuedMonitor | undefined;
   readonly #startMs: number;
   readonly #prng: Prng;
   readonly #timeoutMs: number;
-  /** Aborted when the run must end early: the user interrupts it, or a node has crashed, which decides the verdict. */
+  /** Aborted when the run must end early: the user interrupts it, or a crash or a property decides the verdict. */
   readonly #abandon = new AbortController();
   readonly #abandoned = this.#abandon.signal;
   /** Aborted when all faults have ended. It stops their timers. */
@@ -80,9 +87,17 @@ export class ProcessRun {
   #clients = FIRST_CLIENT;
 
   constructor(options: RunOptions, deps: RunDependencies) {
-    const { nowMs, interrupted, trace, logDir, monitor } = deps;
+    const { nowMs, interrupted, trace, logDir } = deps;
     this.options = options;
     this.#deps = deps;
+    const monitor =
+      deps.monitor &&
+      new QueuedMonitor(deps.monitor, {
+        file: join(logDir, 'unchecked-steps'),
+        onViolation: ({ text }) => this.#endLoadEarly(text),
+        tell: (text) => this.#tell(text),
+      });
+    this.#monitor = monitor;
     this.#startMs = nowMs();
     this.#prng = new Prng(options.seed);
     this.#failures = monitor && new NodeFailures(monitor.protocol, options.nodes);
@@ -100,7 +115,8 @@ export class ProcessRun {
         options.logs?.includes(event) && deps.log?.(this.sinceStartMs(), `${event} ${text}`),
       onViolation: (node, problem) => this.#note('protocol', node, problem),
       onNote: (node, text) => this.findings.mention(node, text),
-      onStepReport: monitor && ((node, body) => monitor.replay(node, body as Cause & { readings: number[] })),
+      onStepReport:
+        monitor && ((node, body, length) => monitor.observeNode(node, body as StepReport, length)),
       onPeerMessage: (message) => {
         this.leaders.watch(message);
         this.#faults?.observeSend(message.src);
@@ -183,8 +199,33 @@ export class ProcessRun {
     return this.#deps.nowMs() - this.#startMs;
   }
 
-  /** Starts the nodes, runs load and faults, ends all faults, and makes the final calls at every node. */
+  /**
+   * Starts the nodes, runs load and faults, ends all faults, makes the final calls at every node, and checks the
+   * remaining steps.
+   */
   async start(): Promise<void> {
+    try {
+      await this.#runCluster();
+      await this.#checkRemainingSteps();
+    } finally {
+      this.#monitor?.close();
+    }
+  }
+
+  async #checkRemainingSteps(): Promise<void> {
+    const { interrupted, nowMs } = this.#deps;
+    const fromMs = nowMs();
+    await this.#monitor?.catchUp(() => interrupted.aborted && nowMs() > fromMs + INTERRUPTED_CHECK_MS);
+  }
+
+  /** After the load, a run goes on despite a violation, because the final reads may explain it. */
+  #endLoadEarly(violation: string): void {
+    if (this.#healed.signal.aborted || this.#abandoned.aborted) return;
+    this.#tell(violation);
+    this.#abandon.abort();
+  }
+
+  async #runCluster(): Promise<void> {
     if (!(await this.#startNodes())) return;
     const { workload, concurrency, keys, nodes, settings } = this.options;
     const drawn = workload.clients({
@@ -207,9 +248,7 @@ export class ProcessRun {
       nowMs: this.#deps.nowMs,
       // A protocol's own requests have the same senders as in `check`. Its chart never sees those of `init`.
       firstAddress: workload.script ? null : nodes.length + 1,
-      openChart: this.#deps.monitor?.protocol.client
-        ? (id, replies) => this.#openChart(id, replies)
-        : undefined,
+      openChart: this.#monitor?.protocol.client ? (id, replies) => this.#openChart(id, replies) : undefined,
     });
     try {
       await this.#loadAndFaults(clients)
@@ -225,7 +264,7 @@ export class ProcessRun {
 
   #openChart(id: string, replies: ReplyShapes): ChartConnection {
     const { nodes } = this.options;
-    const monitor = this.#deps.monitor!;
+    const monitor = this.#monitor!;
     this.#recovery?.addClient(id);
     return new ChartConnection(id, {
       monitor,
@@ -240,7 +279,7 @@ export class ProcessRun {
   }
 
   #requireSuccesses(): void {
-    if (this.options.workload.eachKindMustSucceed && !this.#deps.monitor?.protocol.safetyOnly)
+    if (this.options.workload.eachKindMustSucceed && !this.#monitor?.protocol.safetyOnly)
       this.findings.requireEachKind(this.recorder.events);
   }
 
@@ -273,18 +312,29 @@ export class ProcessRun {
     const pace = new Pace(rate, this.#prng.fork(), this.#deps.nowMs);
     const fromMs = this.sinceStartMs();
     this.#startFaults();
-    const { monitor } = this.#deps;
+    const monitor = this.#monitor;
     if (monitor && this.options.nemesis.length === 0)
       clients.waitWhileBlocked(monitor.protocol, workload, this.#timeoutMs);
     if (workload.script) clients.runScript(workload.script, Number.POSITIVE_INFINITY);
     else clients.run(pace);
     for (const [index, requests] of extraRequests.entries())
       clients.runExtra(`extra ${index}`, requests, timeMs);
-    await sleepActive(timeMs, this.#abandoned);
+    const lag = new LagMeter(this.#deps.nowMs);
+    await this.#sleep(fromMs + timeMs - this.sinceStartMs(), this.#abandoned);
     const toMs = this.sinceStartMs();
-    pace.end();
+    const shortfall = pace.end();
+    const notes = [workload.script ? null : shortfall, lag.stop()];
+    if (!this.#abandoned.aborted) this.loadNotes.push(...notes.filter((note) => note !== null));
     await this.#heal();
     this.load = { fromMs, toMs };
+    monitor?.endLoad();
+  }
+
+  /** Waits by the clock of the run. Node's timers may fire a little early. */
+  async #sleep(ms: number, signal: AbortSignal): Promise<void> {
+    const untilMs = this.sinceStartMs() + ms;
+    do await sleep(Math.min(Math.max(0, untilMs - this.sinceStartMs()), this.options.timeMs), signal);
+    while (this.sinceStartMs() < untilMs && !signal.aborted);
   }
 
   #startFaults(): void {
@@ -311,11 +361,11 @@ export class ProcessRun {
           return sinceStartMs();
         },
         // After the end of all faults, `run` does nothing.
-        after: (delayMs, run) => sleepActive(delayMs, this.#healed.signal).then(run),
+        after: (delayMs, run) => this.#sleep(delayMs, this.#healed.signal).then(run),
       },
       prng: this.#prng.fork(),
       cluster: faulty.target,
-      roles: membersByRole(this.#deps.monitor?.protocol.roles ?? [], this.options.nodes),
+      roles: membersByRole(this.#monitor?.protocol.roles ?? [], this.options.nodes),
       expectsLeader: () => this.leaders.seen.length > 0 || sinceStartMs() < firstLeaderDeadlineMs,
       load: { loadMs: this.options.timeMs, intervalMs: this.options.nemesisIntervalMs },
       record: (fault, nodes, text) => {
@@ -348,7 +398,7 @@ export class ProcessRun {
   async #recover(clients: ProcessClients): Promise<void> {
     if (this.#abandoned.aborted) return;
     const { workload, settings, rate, recoveryTimeoutMs, servers } = this.options;
-    const { monitor } = this.#deps;
+    const monitor = this.#monitor;
     const nodes = this.#faulty!.memberNames;
     this.#recovery = new Recovery({
       workload,
@@ -372,18 +422,31 @@ export class ProcessRun {
       watchGoals: () => this.#watchGoals(),
       settle: (sinceMs) => this.#settle(sinceMs),
       readFinally: (members, recorder) => this.#readFinally(members, clients, recorder),
-      onStall: ({ nodes: names, problem, cause }) =>
-        this.#abandoned.aborted ||
-        this.#note(cause.kind === 'unsupported' ? 'workload' : 'progress', names.join(' '), problem),
+      onStall: (stall) => this.#noteStall(stall),
     });
-    for (const wait of this.#recovery.play()) {
+    for (const wait of this.#play(this.#recovery)) {
       await waitFor(wait, this.#abandoned);
       if (this.#abandoned.aborted) return;
     }
   }
 
+  *#play(recovery: Recovery): Waiting<void> {
+    if (this.#monitor) yield* this.#monitor.updateAssumption();
+    yield* recovery.play();
+  }
+
+  /** A stall does not count if the run had left its assumption, which only the queued steps may show. */
+  #noteStall({ nodes, problem, cause }: Stall): void {
+    if (this.#abandoned.aborted) return;
+    const monitor = this.#monitor;
+    const kind = cause.kind === 'unsupported' ? 'workload' : 'progress';
+    const note = () => this.#note(kind, nodes.join(' '), problem);
+    if (monitor?.protocol.assuming) monitor.inOrder(() => monitor.hasLeft || note());
+    else note();
+  }
+
   *#drain(clients: ProcessClients): Waiting<void> {
-    const { monitor } = this.#deps;
+    const monitor = this.#monitor;
     yield* awaiting(this.#faulty!.settled());
     yield { ms: Number.POSITIVE_INFINITY, isDone: () => !clients.awaitsReply };
     // A fault lasts until the last message that it has delayed arrives.
@@ -392,7 +455,7 @@ export class ProcessRun {
 
   *#watchGoals(): Waiting<boolean> {
     const { settleMs = 0 } = this.options;
-    const { monitor } = this.#deps;
+    const monitor = this.#monitor;
     if (!monitor?.protocol.properties.some(isLiveness)) return false;
     this.#tell(`the nodes get ${settleMs / 1000} s to reach their goals (--settle-time)`);
     return yield* monitor.watchGoals(this.faults.length > 0, (longestDelayMs) => {
@@ -412,6 +475,10 @@ export class ProcessRun {
     const { rate, workload } = this.options;
     // With `--rate 0`, Maelstrom makes only the final reads of the workloads that settle.
     if (rate === 0 && !workload.settles) return true;
+    if (this.#monitor && hasFinalReads(workload)) {
+      yield* this.#monitor.updateAssumption();
+      if (this.#monitor.hasLeft) return true;
+    }
     return (yield* awaiting(this.#makeFinalCalls(members, clients, recorder))) ?? false;
   }
 
@@ -425,7 +492,7 @@ export class ProcessRun {
     recorder: Recorder,
   ): Promise<boolean> {
     const { recoveryTimeoutMs: limitMs, workload, nodes } = this.options;
-    const { monitor } = this.#deps;
+    const monitor = this.#monitor;
     const away = monitor ? (this.options.servers ?? nodes).filter((name) => !members.includes(name)) : [];
     const options: RecoveryOptions = {
       workload: workload.name,

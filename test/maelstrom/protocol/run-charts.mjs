@@ -288,3 +288,17 @@ export function expiringIds() {
   const node = createMachine({ context: ({ input: { id } }) => ({ id, count: 0 }), on: { generate } });
   return { node, workload: 'unique-ids' };
 }
+
+/** Its invariant fails at this count. `mistake` changes a value in place, in the chart or in the property. */
+export function counter(limit, mistake) {
+  const count = assign({ counts: ({ context: { counts } }) => [counts.length, ...counts] });
+  const push = ({ context }) => context.counts.length === 3 && context.counts.push(3);
+  const id = reply(({ context }) => ({ type: 'generate_ok', id: context.counts.length }));
+  const node = chart(
+    { counts: [] },
+    { on: { generate: { actions: [mistake === 'chart' ? push : [], count, id].flat() } } },
+  );
+  const isBelow = ({ n1: { context } }) =>
+    (mistake === 'property' ? context.counts.sort() : context.counts).length < limit;
+  return { node, workload: 'unique-ids', tolerates: 0, properties: [always('below the limit', isBelow)] };
+}

@@ -114,14 +114,24 @@ it('sim does not attribute a failure to duplicate messages if it occurs without 
 const LOAD = '--nodes n1,n2,n3 --time-limit 3 --rate 100 --recovery-timeout 5';
 const BRIEF = '--nodes n1 --time-limit 0.5 --settle-time 0.2';
 const FAULTY = '--nodes n1,n2,n3 --time-limit 1.5 --settle-time 5 --nemesis partition';
+const ENDLESS = '--nodes n1 --time-limit 80000 --rate 100';
 const JITTER = '--nodes n1,n2 --time-limit 2 --latency 100 --latency-dist uniform';
 
 it.each<Case>([
   ['timers()', BRIEF, 0, 'failures are crash-recovery'],
   ['expiringIds()', `${BRIEF} --rate 50 --recovery-timeout 1`, 1, 'served no "generate"'],
   ["numbers('complete', { lossy: false })", FAULTY, 0, 'not lossy'],
+  // The test times out unless the violation ends the load.
+  ['counter(20)', ENDLESS, 1, '"below the limit" does not hold'],
+  [
+    "counter(20, 'chart')",
+    ENDLESS,
+    1,
+    'on event "generate": the chart changes its context or an event in place',
+  ],
   ...soakOnly<Case[]>(
     ["numbers('complete', { lossy: false })", `${FAULTY},kill,pause --test-count 4`, 0, 'not lossy'],
+    ["counter(20, 'property')", ENDLESS, 1, 'the property "below the limit" changes a context'],
     ["numbers('complete')", FAULTY, 1, '"complete"'],
     ["numbers('sorted')", JITTER, 1, '"sorted" does not hold'],
     ["numbers('sorted', { ordered: true })", JITTER, 0, ', ordered'],

@@ -40,7 +40,9 @@ describe.concurrent('a node is valid', () => {
   ])('%s', async (variant, note, options) => {
     const { code, text, results } = await ran([...UNUSUAL, ...options.split(' ').filter(Boolean), variant]);
     expect(code, text).toBe(0);
-    expect(results.notes).toEqual(note === '' ? [] : [expect.stringContaining(note)]);
+    // A busy machine adds notes on the load.
+    const notes = results.notes.filter((text) => !/^the (clients reached|harness lagged)/.test(text));
+    expect(notes).toEqual(note === '' ? [] : [expect.stringContaining(note)]);
   });
 
   test('but not if a few of its replies are malformed', async () => {

@@ -56,3 +56,30 @@ test('with an infinite rate every operation may begin at once', async () => {
   pace.end();
   expect(pace.turn()).toBe(false);
 });
+
+test('a run that reaches its rate has no note, however few operations its seed draws', async () => {
+  for (let seed = 1; seed <= 50; seed += 1) {
+    const pace = new Pace(5, new Prng(seed), () => performance.now());
+    await load(pace, 5, 10, 2000);
+    expect(pace.end(), `seed ${seed}`).toBeNull();
+  }
+});
+
+test.each([
+  [42, null],
+  [47, /^the clients reached only 8\d of the 100 ops\/s of --rate, because .*raise --concurrency$/],
+  [60_000, /only 0.4\d* of the 100 ops\/s .*--concurrency/],
+])('four clients whose operations take %i ms each', async (operationMs, note) => {
+  const pace = new Pace(100, new Prng(1), () => performance.now());
+  await load(pace, 4, operationMs, 10_000);
+  expect(pace.end()).toEqual(note && expect.stringMatching(note));
+});
+
+test('does not name --concurrency if idle clients have waited for the harness', async () => {
+  let stalledMs = 0;
+  const pace = new Pace(100, new Prng(1), () => performance.now() + stalledMs);
+  await load(pace, 50, 1, 1000);
+  stalledMs = 1000;
+  await vi.advanceTimersByTimeAsync(1000);
+  expect(pace.end()).toMatch(/because the harness could not keep up$/);
+});

@@ -1,4 +1,5 @@
 import { mkdtempSync, readdirSync, readFileSync, readlinkSync, rmSync } from 'node:fs';
+import { createRequire } from 'node:module';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { type TestEnvironment, testCommand } from '../../../src/cli/test.ts';
@@ -30,6 +31,20 @@ export const LOW_RATE = inGate('--rate', '100');
 
 type Timing = { readonly interruptAfterMs?: number | undefined; readonly initTimeoutMs?: number };
 
+const installActiveClock: () => () => void = createRequire(import.meta.url)('../../support/active-clock.cjs');
+let running = 0;
+let restoreClock = () => {};
+
+/** A stall of this process would use up a short load, so its clock stops meanwhile. Calls may overlap. */
+async function withoutStalls<T>(work: () => Promise<T>): Promise<T> {
+  if (running++ === 0) restoreClock = installActiveClock();
+  try {
+    return await work();
+  } finally {
+    if (--running === 0) restoreClock();
+  }
+}
+
 /** Runs `actorum test` in this process on n1, n2 and n3, with a store that is gone afterwards. */
 export async function ran(
   args: readonly string[],
@@ -55,7 +70,7 @@ export async function ran(
   if (interruptAfterMs !== undefined) setTimeout(() => onSignal(), interruptAfterMs);
   const usual = ['--store', store, '--seed', '7', '--nodes', 'n1,n2,n3', '--concurrency', '2n'];
   try {
-    const code = await testCommand([...usual, ...args], environment);
+    const code = await withoutStalls(() => testCommand([...usual, ...args], environment));
     const directory = join(store, readlinkSync(join(store, 'latest')));
     const written = readdirSync(directory, { withFileTypes: true }).filter((entry) => entry.isFile());
     const files = new Map(

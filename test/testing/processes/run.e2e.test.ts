@@ -4,7 +4,6 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { sleep } from '../../../src/host/clock.ts';
-import { readNemesis } from '../../../src/testing/faults/grammar.ts';
 import { programOf } from '../../../src/testing/processes/program.ts';
 import { ProcessRun } from '../../../src/testing/processes/run.ts';
 import type { RunOptions } from '../../../src/testing/processes/run-options.ts';
@@ -76,19 +75,20 @@ test('an interrupt during startup ends the run at once, and reports no node as f
   expect(run.findings.count).toBe(0);
 });
 
-test('a stall of the harness ends neither the load nor a fault, and no request times out', async () => {
-  const nemesis = readNemesis('duplicate');
+test('a stall of the harness counts towards the time limit and is noted, but no request times out', async () => {
   let resumedMs = 0;
   const stall = () => {
     Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 1500);
     resumedMs = run.sinceStartMs();
   };
   const tell = (_: number, text: string) => text.endsWith('replied to init') && setImmediate(stall);
-  const run: ProcessRun = new ProcessRun(optionsFor('', { nemesis, timeMs: 500 }), { ...createDeps(), tell });
+  const run: ProcessRun = new ProcessRun(optionsFor('', { timeMs: 500 }), { ...createDeps(), tell });
   await run.start();
   const { events } = run.recorder;
-  const [first] = run.faults;
-  const begunLater = events.filter(({ type, timeMs }) => type === 'invoke' && timeMs > resumedMs);
-  expect(begunLater.filter(({ timeMs }) => timeMs < (first?.toMs ?? 0))).not.toEqual([]);
+  const begunLater = events.filter(
+    ({ type, timeMs }) => type === 'invoke' && timeMs > resumedMs && timeMs < run.load!.toMs,
+  );
+  expect(begunLater.length).toBeLessThanOrEqual(run.options.concurrency);
+  expect(run.loadNotes).toEqual([expect.stringContaining('the latencies include its lag')]);
   expect(events.filter(({ error }) => error === 'no reply')).toEqual([]);
 });
