@@ -3,6 +3,7 @@
 const BENCHMARKS = new Map([
   ['node', 'Maelstrom nodes, by operation and concurrency'],
   ['start', 'the start of 25 Maelstrom nodes, from TypeScript and from JavaScript'],
+  ['challenges', 'the lessons, with the options and limits of Gossip Glomers'],
   ['large', 'Maelstrom nodes while clients write or read large values'],
   ['bugs', 'the runs and the CPU time until the simulator finds classic bugs'],
   ['check', 'the model checker beside Spin'],
@@ -14,7 +15,7 @@ const BENCHMARKS = new Map([
 
 const HELP = `Usage: npm run bench -- NAME [options]
 
-${[...BENCHMARKS].map(([name, summary]) => `  ${name.padEnd(10)}${summary}`).join('\n')}
+${[...BENCHMARKS].map(([name, summary]) => `  ${name.padEnd(12)}${summary}`).join('\n')}
 `;
 
 // The benchmark reads the remaining arguments.
