@@ -1,5 +1,4 @@
 import { mkdtempSync, readdirSync, readFileSync, readlinkSync, rmSync } from 'node:fs';
-import { createRequire } from 'node:module';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { type TestEnvironment, testCommand } from '../../../src/cli/test.ts';
@@ -31,18 +30,20 @@ export const LOW_RATE = inGate('--rate', '100');
 
 type Timing = { readonly interruptAfterMs?: number | undefined; readonly initTimeoutMs?: number };
 
-const installActiveClock: () => () => void = createRequire(import.meta.url)('../../support/active-clock.cjs');
-let running = 0;
-let restoreClock = () => {};
+/** The longest gap between two readings of the clock that counts in full. */
+const MAX_GAP_MS = 40;
 
-/** A stall of this process would use up a short load, so its clock stops meanwhile. Calls may overlap. */
-async function withoutStalls<T>(work: () => Promise<T>): Promise<T> {
-  if (running++ === 0) restoreClock = installActiveClock();
-  try {
-    return await work();
-  } finally {
-    if (--running === 0) restoreClock();
-  }
+/** A stall of this process would use up a short load, so the clock of a run stops meanwhile. */
+function startActiveClock() {
+  let readMs = performance.now();
+  let activeMs = readMs;
+  const nowMs = () => {
+    const realMs = performance.now();
+    activeMs += Math.min(Math.max(0, realMs - readMs), MAX_GAP_MS);
+    readMs = realMs;
+    return activeMs;
+  };
+  return { nowMs, ticks: setInterval(nowMs, MAX_GAP_MS / 2) };
 }
 
 /** Runs `actorum test` in this process on n1, n2 and n3, with a store that is gone afterwards. */
@@ -53,6 +54,7 @@ export async function ran(
   const store = mkdtempSync(join(tmpdir(), 'actorum-test-'));
   let text = '';
   let onSignal = (): void => {};
+  const { nowMs, ticks } = startActiveClock();
   const environment: TestEnvironment = {
     stdout: {
       write: (more: string) => {
@@ -60,6 +62,7 @@ export async function ran(
       },
     },
     initTimeoutMs,
+    nowMs,
     signals: {
       once: (_, listener) => {
         onSignal = listener;
@@ -70,7 +73,7 @@ export async function ran(
   if (interruptAfterMs !== undefined) setTimeout(() => onSignal(), interruptAfterMs);
   const usual = ['--store', store, '--seed', '7', '--nodes', 'n1,n2,n3', '--concurrency', '2n'];
   try {
-    const code = await withoutStalls(() => testCommand([...usual, ...args], environment));
+    const code = await testCommand([...usual, ...args], environment);
     const directory = join(store, readlinkSync(join(store, 'latest')));
     const written = readdirSync(directory, { withFileTypes: true }).filter((entry) => entry.isFile());
     const files = new Map(
@@ -90,6 +93,7 @@ export async function ran(
       directory,
     };
   } finally {
+    clearInterval(ticks);
     rmSync(store, { recursive: true, force: true });
   }
 }
