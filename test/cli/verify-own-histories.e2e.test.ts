@@ -62,15 +62,17 @@ describe.concurrent('verify agrees with test', () => {
   });
 
   it('on the elements that a node has taken along when it crashed for good', async () => {
-    // No element spreads, and the one client adds them at n1.
+    // The one client begins at n1, which passes no element on. The others start with the first one.
     const file = join(folder, 'set.mjs');
-    const source = `import { protocol, reply } from '${resolve('dist/protocol.js')}';
+    const source = `import { protocol, reply, send } from '${resolve('dist/protocol.js')}';
       import { assign, createMachine } from 'xstate';
-      const add = assign({ value: ({ context, event }) => [...context.value, event.element] });
+      const add = assign({ value: ({ context, event }) => [...new Set([...context.value, event.element])] });
+      const spread = send(({ context }) => context.peers, ({ event }) => ({ type: 'learn', element: event.element }));
       const node = createMachine({
-        context: ({ input }) => ({ value: input.id === 'n1' ? [] : [0] }),
+        context: ({ input: { id } }) => (id === 'n1' ? { value: [], peers: [] } : { value: [0], peers: ['n2', 'n3'] }),
         on: {
-          add: { actions: [add, reply({ type: 'add_ok' })] },
+          add: { actions: [add, spread, reply({ type: 'add_ok' })] },
+          learn: { actions: add },
           read: { actions: reply(({ context }) => ({ type: 'read_ok', value: context.value })) },
         },
       });
