@@ -1,5 +1,5 @@
-import { eventuallyAlways, type Json, nodeTypes, protocol, reply, send } from 'actorum/protocol';
-import { assign, enqueueActions, not, setup } from 'xstate';
+import { eventuallyAlways, handle, type Json, nodeTypes, protocol, reply } from 'actorum/protocol';
+import { assign, not, setup } from 'xstate';
 
 /**
  * Reliable broadcast over a star, whose hub is the first node. Every 50 ms, a node sends each neighbor one batch with its
@@ -49,17 +49,17 @@ const node = setup({
   },
   delays: { retry: ({ context }) => context.retryMs },
   actions: {
-    sendNew: enqueueActions(({ context, enqueue }) => {
+    sendNew: handle(({ context, send }) => {
       const unsent = new Set(context.unsent.map(toKey));
       for (const { neighbor, unacknowledged } of context.links) {
         const messages = unacknowledged.filter((message) => unsent.has(toKey(message)));
-        if (messages.length > 0) enqueue(send(neighbor, { type: 'gossip', messages }));
+        if (messages.length > 0) send(neighbor, { type: 'gossip', messages });
       }
-      enqueue.assign({ unsent: [] });
+      return { unsent: [] };
     }),
-    resend: enqueueActions(({ context, enqueue }) => {
+    resend: handle(({ context, send }) => {
       for (const { neighbor, unacknowledged } of context.links)
-        if (unacknowledged.length > 0) enqueue(send(neighbor, { type: 'gossip', messages: unacknowledged }));
+        if (unacknowledged.length > 0) send(neighbor, { type: 'gossip', messages: unacknowledged });
     }),
     backOff: assign({ retryMs: ({ context }) => Math.min(2 * context.retryMs, LAST_RETRY_MS) }),
     resetBackoff: assign({ retryMs: FIRST_RETRY_MS }),

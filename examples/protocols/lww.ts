@@ -1,4 +1,4 @@
-import { type Json, nodeTypes, protocol, type Requests, reply, send } from 'actorum/protocol';
+import { handle, type Json, nodeTypes, protocol, type Requests, reply } from 'actorum/protocol';
 import { assertEvent, assign, enqueueActions, sendParent, setup } from 'xstate';
 
 /**
@@ -82,9 +82,9 @@ const node = setup({
       assertEvent(event, 'changed');
       return { versions: { ...context.versions, [event.name]: event.version } };
     }),
-    gossip: enqueueActions(({ context: { peers, versions }, enqueue }) => {
+    gossip: handle(({ context: { peers, versions }, send }) => {
       for (const [name, version] of Object.entries(versions))
-        enqueue(send(peers, { type: 'merge', key: JSON.parse(name), version }));
+        send(peers, { type: 'merge', key: JSON.parse(name), version });
     }),
   },
 }).createMachine({

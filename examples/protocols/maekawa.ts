@@ -1,5 +1,5 @@
-import { always, eventually, nodeTypes, protocol, send } from 'actorum/protocol';
-import { assign, enqueueActions, setup } from 'xstate';
+import { always, eventually, handle, nodeTypes, protocol, send } from 'actorum/protocol';
+import { assign, setup } from 'xstate';
 
 /**
  * Mutual exclusion by quorums (Maekawa, "A √N Algorithm for Mutual Exclusion in Decentralized Systems", 1985), with the
@@ -42,26 +42,26 @@ const node = setup({
   },
   actions: {
     enqueueSender: assign({ waiting: ({ context, event }) => insert(context.waiting, event.src) }),
-    voteForFirst: enqueueActions(({ context, enqueue }) => {
+    voteForFirst: handle(({ context, send }) => {
       const [holder = null, ...waiting] = context.waiting;
-      enqueue.assign({ holder, waiting, hasInquired: false });
-      if (holder !== null) enqueue(send(holder, { type: 'vote' }));
+      if (holder !== null) send(holder, { type: 'vote' });
+      return { holder, waiting, hasInquired: false };
     }),
-    resolveConflict: enqueueActions(({ context: { holder, waiting, hasInquired }, event, enqueue }) => {
+    resolveConflict: handle(({ context: { holder, waiting, hasInquired }, event, send }) => {
       if (!RECALLS_VOTES || holder === null) return;
       const [first, overtaken] = waiting;
-      if (event.src !== first || holder < first) enqueue(send(event.src, { type: 'failed' }));
-      else if (hasInquired && overtaken !== undefined) enqueue(send(overtaken, { type: 'failed' }));
+      if (event.src !== first || holder < first) send(event.src, { type: 'failed' });
+      else if (hasInquired && overtaken !== undefined) send(overtaken, { type: 'failed' });
       else {
-        enqueue(send(holder, { type: 'inquire' }));
-        enqueue.assign({ hasInquired: true });
+        send(holder, { type: 'inquire' });
+        return { hasInquired: true };
       }
     }),
     requestVotes: send(({ context }) => context.quorum, { type: 'request' }),
     releaseVotes: send(({ context }) => context.quorum, { type: 'release' }),
-    relinquishVotes: enqueueActions(({ context: { votes, inquirers }, enqueue }) => {
-      enqueue(send(inquirers, { type: 'relinquish' }));
-      enqueue.assign({ votes: votes.filter((voter) => !inquirers.includes(voter)), inquirers: [] });
+    relinquishVotes: handle(({ context: { votes, inquirers }, send }) => {
+      send(inquirers, { type: 'relinquish' });
+      return { votes: votes.filter((voter) => !inquirers.includes(voter)), inquirers: [] };
     }),
     countVote: assign({ votes: ({ context, event }) => insert(context.votes, event.src) }),
     noteInquiry: assign({ inquirers: ({ context, event }) => insert(context.inquirers, event.src) }),

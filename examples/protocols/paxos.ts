@@ -1,5 +1,5 @@
-import { type Json, nodeTypes, protocol, type ReplyTo, type Requests, reply, send } from 'actorum/protocol';
-import { assertEvent, assign, enqueueActions, setup } from 'xstate';
+import { handle, type Json, nodeTypes, protocol, type ReplyTo, type Requests, reply } from 'actorum/protocol';
+import { assertEvent, assign, setup } from 'xstate';
 
 /**
  * A linearizable register for each key (Rystsov, "CASPaxos: Replicated State Machines without logs", 2018). The states
@@ -57,40 +57,38 @@ const node = setup({
     hasMajority: ({ context }) => context.votes.length > context.nodes.length / 2,
   },
   actions: {
-    promise: enqueueActions(({ context, event, enqueue }) => {
-      assertEvent(event, 'prepare');
+    promise: handle('prepare', ({ context, event, send }) => {
       const { src, key, ballot } = event;
       const { accepted } = slotOf(context, key);
-      enqueue.assign({ slots: { ...context.slots, [JSON.stringify(key)]: { promised: ballot, accepted } } });
-      enqueue(send(src, { type: 'promise', key, ballot, accepted }));
+      send(src, { type: 'promise', key, ballot, accepted });
+      return { slots: { ...context.slots, [JSON.stringify(key)]: { promised: ballot, accepted } } };
     }),
-    accept: enqueueActions(({ context, event, enqueue }) => {
-      assertEvent(event, 'accept');
+    accept: handle('accept', ({ context, event, send }) => {
       const { src, key, ballot, value } = event;
-      enqueue.assign({
+      send(src, { type: 'accepted', key, ballot });
+      return {
         slots: { ...context.slots, [JSON.stringify(key)]: { promised: ballot, accepted: { ballot, value } } },
-      });
-      enqueue(send(src, { type: 'accepted', key, ballot }));
+      };
     }),
-    sendPrepare: enqueueActions(({ context, event, enqueue }) => {
+    sendPrepare: handle(({ context, event, send }) => {
       assertEvent(event, ['read', 'write', 'cas']);
       const { id, nodes } = context;
       const highest = Math.max(context.ballot, slotOf(context, event.key).promised);
       const ballot = (Math.floor(highest / nodes.length) + 1) * nodes.length + nodes.indexOf(id);
-      enqueue.assign({ request: event, ballot });
-      enqueue(send(nodes, { type: 'prepare', key: event.key, ballot }));
+      send(nodes, { type: 'prepare', key: event.key, ballot });
+      return { request: event, ballot };
     }),
     adoptLatest: assign(({ context, event }) => {
       assertEvent(event, 'promise');
       return event.accepted.ballot > context.latest.ballot ? { latest: event.accepted } : {};
     }),
-    sendAccept: enqueueActions(({ context: { nodes, request, ballot, latest }, enqueue }) => {
+    sendAccept: handle(({ context: { nodes, request, ballot, latest }, send }) => {
       if (request === null) return;
       const { value } = apply(request, latest.value);
-      enqueue(send(nodes, { type: 'accept', key: request.key, ballot, value }));
+      send(nodes, { type: 'accept', key: request.key, ballot, value });
     }),
-    complete: enqueueActions(({ context: { request, latest }, enqueue }) => {
-      if (request !== null) enqueue(reply(request, apply(request, latest.value).result));
+    complete: handle(({ context: { request, latest }, reply }) => {
+      if (request !== null) reply(request, apply(request, latest.value).result);
     }),
     fail: reply(
       ({ context }) => context.request,

@@ -1,5 +1,15 @@
-import { always, clientTypes, complete, nodeTypes, protocol, reply, send, sometimes } from 'actorum/protocol';
-import { assign, enqueueActions, or, setup } from 'xstate';
+import {
+  always,
+  clientTypes,
+  complete,
+  handle,
+  nodeTypes,
+  protocol,
+  reply,
+  send,
+  sometimes,
+} from 'actorum/protocol';
+import { assign, or, setup } from 'xstate';
 import {
   type Command,
   EMPTY,
@@ -179,10 +189,10 @@ const server = setup({
     hasNoBackup: ({ context }) => context.view.backup === null,
   },
   actions: {
-    executeAndReply: enqueueActions(({ context, enqueue }, command: Command) => {
+    executeAndReply: handle(({ context, send }, command: Command) => {
       const store = apply(context.store, command);
-      enqueue.assign({ store });
-      enqueue(send(command.client, { type: 'result', ...store.sessions[command.client]! }));
+      send(command.client, { type: 'result', ...store.sessions[command.client]! });
+      return { store };
     }),
   },
 }).createMachine({

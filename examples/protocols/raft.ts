@@ -1,14 +1,14 @@
 import {
   always,
   eventually,
+  handle,
   type Json,
   nodeTypes,
   protocol,
   type Requests,
   reply,
-  send,
 } from 'actorum/protocol';
-import { assertEvent, assign, enqueueActions, raise, setup } from 'xstate';
+import { assertEvent, assign, raise, setup } from 'xstate';
 
 /**
  * Raft (Ongaro and Ousterhout, "In Search of an Understandable Consensus Algorithm", 2014, figure 2). Only the leader
@@ -81,15 +81,13 @@ const node = setup({
   actions: {
     adoptTerm: assign(({ event }) => ('term' in event ? { term: event.term, votedFor: null } : {})),
     handleAgain: raise(({ event }) => event),
-    campaign: enqueueActions(({ context: { id, peers, term, log }, enqueue }) => {
-      enqueue.assign({ term: term + 1, votedFor: id });
-      enqueue(
-        send(peers, { type: 'request_vote', term: term + 1, lastTerm: termAt(log), length: log.length }),
-      );
+    campaign: handle(({ context: { id, peers, term, log }, send }) => {
+      send(peers, { type: 'request_vote', term: term + 1, lastTerm: termAt(log), length: log.length });
+      return { term: term + 1, votedFor: id };
     }),
-    grantVote: enqueueActions(({ context: { term }, event, enqueue }) => {
-      enqueue.assign({ votedFor: event.src });
-      enqueue(send(event.src, { type: 'vote', term }));
+    grantVote: handle(({ context: { term }, event, send }) => {
+      send(event.src, { type: 'vote', term });
+      return { votedFor: event.src };
     }),
     countVote: assign({ votes: ({ context, event }) => [...new Set([...context.votes, event.src])].sort() }),
     appendRequest: assign(({ context: { term, log }, event }) => {
@@ -97,26 +95,25 @@ const node = setup({
       return { log: [...log, { term, request: event }] };
     }),
     /** A new leader sends its whole log once, so a follower never lacks the prefix. */
-    replicate: enqueueActions(({ context: { peers, term, log, matched }, enqueue }) => {
+    replicate: handle(({ context: { peers, term, log, matched }, send }) => {
       for (const peer of peers) {
         const prefix = matched[peer] ?? 0;
-        enqueue(send(peer, { type: 'append', term, prefix, entries: log.slice(prefix) }));
+        send(peer, { type: 'append', term, prefix, entries: log.slice(prefix) });
       }
     }),
-    acceptEntries: enqueueActions(({ context: { term, log }, event, enqueue }) => {
-      assertEvent(event, 'append');
+    acceptEntries: handle('append', ({ context: { term, log }, event, send }) => {
       const { src, prefix, entries } = event;
+      send(src, { type: 'appended', term, length: prefix + entries.length });
       // A late message must not shorten the log.
       if (entries.some((entry, i) => entry.term !== log[prefix + i]?.term))
-        enqueue.assign({ log: [...log.slice(0, prefix), ...entries] });
-      enqueue(send(src, { type: 'appended', term, length: prefix + entries.length }));
+        return { log: [...log.slice(0, prefix), ...entries] };
     }),
     noteMatch: assign(({ context: { peers, matched }, event }) => {
       assertEvent(event, 'appended');
       const lengthAt = (peer: string) => Math.max(matched[peer] ?? 0, peer === event.src ? event.length : 0);
       return { matched: Object.fromEntries(peers.map((peer) => [peer, lengthAt(peer)])) };
     }),
-    commit: enqueueActions(({ context, enqueue }) => {
+    commit: handle(({ context, reply }) => {
       const { peers, term, log, matched } = context;
       const lengths = [log.length, ...peers.map((peer) => matched[peer] ?? 0)].sort((a, b) => b - a);
       const committed = lengths[Math.floor(lengths.length / 2)] ?? 0;
@@ -125,9 +122,9 @@ const node = setup({
       const values = { ...context.values };
       for (const entry of log.slice(context.committed, committed)) {
         const result = apply(values, entry.request);
-        if (entry.term === term) enqueue(reply(entry.request, result));
+        if (entry.term === term) reply(entry.request, result);
       }
-      enqueue.assign({ committed, values });
+      return { committed, values };
     }),
     refuse: reply({ type: 'error', code: ERROR.unavailable }),
   },

@@ -1,4 +1,14 @@
-import { always, clientTypes, complete, type Json, nodeTypes, protocol, reply, send } from 'actorum/protocol';
+import {
+  always,
+  clientTypes,
+  complete,
+  handle,
+  type Json,
+  nodeTypes,
+  protocol,
+  reply,
+  send,
+} from 'actorum/protocol';
 import { assign, enqueueActions, setup } from 'xstate';
 import { type Command, EMPTY, executeOnce, type Request, type Result, type Store } from './lib/registers.ts';
 
@@ -123,11 +133,11 @@ const group = setup({
   on: {
     command: {
       guard: ({ context, event }) => serves(context, shardOf(event.command.request.key)),
-      actions: enqueueActions(({ context, event: { command }, enqueue }) => {
+      actions: handle(({ context, event: { command }, send }) => {
         const shard = shardOf(command.request.key);
         const store = executeOnce(context.stores[shard] ?? EMPTY, command);
-        enqueue.assign({ stores: context.stores.with(shard, store) });
-        enqueue(send(command.client, { type: 'result', ...store.sessions[command.client]! }));
+        send(command.client, { type: 'result', ...store.sessions[command.client]! });
+        return { stores: context.stores.with(shard, store) };
       }),
     },
     handoff: {
@@ -184,15 +194,13 @@ type Client = { id: string; controller: string; config: Config; seq: number; req
 const client = setup({
   types: clientTypes<Operation, Client, Message>(),
   actions: {
-    sendRequest: enqueueActions(({ context: { id, controller, config, seq, request }, enqueue }) => {
+    sendRequest: handle(({ context: { id, controller, config, seq, request }, send }) => {
       if (request === null) return;
-      if (request.type === 'move') return enqueue(send(controller, { ...request, type: 'reconfigure', seq }));
-      enqueue(
-        send(config.owners[shardOf(request.key)]!, {
-          type: 'command',
-          command: { client: id, seq, request },
-        }),
-      );
+      if (request.type === 'move') return send(controller, { ...request, type: 'reconfigure', seq });
+      send(config.owners[shardOf(request.key)]!, {
+        type: 'command',
+        command: { client: id, seq, request },
+      });
     }),
   },
 }).createMachine({

@@ -1,5 +1,5 @@
-import { always, nodeTypes, protocol, reply, send, sometimes } from 'actorum/protocol';
-import { assertEvent, assign, enqueueActions, setup } from 'xstate';
+import { always, handle, nodeTypes, protocol, type RequestEvent, reply, sometimes } from 'actorum/protocol';
+import { assertEvent, assign, setup } from 'xstate';
 
 /**
  * Paxos for a single value (Lamport, "Paxos Made Simple", 2001, section 2.2). The states are the proposer, and the
@@ -12,7 +12,6 @@ const IGNORES_ACCEPTED = Boolean(process.env.BUG);
 
 type Proposal = { ballot: number; value: string };
 type Message =
-  | { type: 'propose'; value: string }
   | { type: 'prepare'; ballot: number }
   | { type: 'promise'; accepted: Proposal | null }
   | { type: 'accept'; proposal: Proposal }
@@ -31,38 +30,35 @@ type Context = {
 };
 
 const node = setup({
-  types: nodeTypes<never, Context, Message>(),
+  types: nodeTypes<RequestEvent<'propose', { value: string }>, Context, Message>(),
   guards: {
     isNewBallot: ({ context, event }) => event.type === 'prepare' && event.ballot > context.promised,
     isNotOutbid: ({ context, event }) => event.type === 'accept' && event.proposal.ballot >= context.promised,
     hasMajority: ({ context }) => context.votes > context.nodes.length / 2,
   },
   actions: {
-    promise: enqueueActions(({ context, event, enqueue }) => {
-      assertEvent(event, 'prepare');
-      enqueue.assign({ promised: event.ballot });
-      enqueue(send(event.src, { type: 'promise', accepted: context.accepted }));
+    promise: handle('prepare', ({ context, event, send }) => {
+      send(event.src, { type: 'promise', accepted: context.accepted });
+      return { promised: event.ballot };
     }),
-    accept: enqueueActions(({ event, enqueue }) => {
-      assertEvent(event, 'accept');
-      enqueue.assign({ promised: event.proposal.ballot, accepted: event.proposal });
-      enqueue(send(event.src, { type: 'accepted' }));
+    accept: handle('accept', ({ event, send }) => {
+      send(event.src, { type: 'accepted' });
+      return { promised: event.proposal.ballot, accepted: event.proposal };
     }),
-    sendPrepare: enqueueActions(({ context: { nodes, ballot }, event, enqueue }) => {
-      assertEvent(event, 'propose');
-      enqueue.assign({ candidate: { ballot: 0, value: event.value } });
-      enqueue(send(nodes, { type: 'prepare', ballot }));
+    sendPrepare: handle('propose', ({ context: { nodes, ballot }, event, send }) => {
+      send(nodes, { type: 'prepare', ballot });
+      return { candidate: { ballot: 0, value: event.value } };
     }),
     adoptLatest: assign(({ context: { candidate }, event }) => {
       assertEvent(event, 'promise');
       const isLater = (event.accepted?.ballot ?? 0) > (candidate?.ballot ?? 0);
       return isLater && !IGNORES_ACCEPTED ? { candidate: event.accepted } : {};
     }),
-    sendAccept: enqueueActions(({ context: { nodes, ballot, candidate }, enqueue }) => {
+    sendAccept: handle(({ context: { nodes, ballot, candidate }, send }) => {
       if (candidate === null) return;
       const proposal = { ballot, value: candidate.value };
-      enqueue.assign({ candidate: proposal });
-      enqueue(send(nodes, { type: 'accept', proposal }));
+      send(nodes, { type: 'accept', proposal });
+      return { candidate: proposal };
     }),
     countVote: assign({ votes: ({ context }) => context.votes + 1 }),
     clearVotes: assign({ votes: 0 }),

@@ -1,5 +1,5 @@
-import { always, eventually, type NodeSnapshots, nodeTypes, protocol, send } from 'actorum/protocol';
-import { assertEvent, assign, enqueueActions, type SnapshotFrom, setup } from 'xstate';
+import { always, eventually, handle, type NodeSnapshots, nodeTypes, protocol } from 'actorum/protocol';
+import { assertEvent, assign, type SnapshotFrom, setup } from 'xstate';
 
 /**
  * Safra's detection of termination (Dijkstra, "Shmuel Safra's version of termination detection", EWD998, 1987). Active
@@ -35,22 +35,22 @@ const node = setup({
       isInitiator && token !== null && !token.isBlack && !isBlack && token.sum + balance === 0,
   },
   actions: {
-    sendWork: enqueueActions(({ context, enqueue }) => {
-      enqueue(send(chooseAny(context.peers), { type: 'work' }));
-      enqueue.assign({ balance: context.balance + 1 });
+    sendWork: handle(({ context, send }) => {
+      send(chooseAny(context.peers), { type: 'work' });
+      return { balance: context.balance + 1 };
     }),
     receiveWork: assign({ balance: ({ context }) => context.balance - 1, isBlack: TURNS_BLACK }),
     keepToken: assign(({ event }) => {
       assertEvent(event, 'token');
       return { token: event.token };
     }),
-    passToken: enqueueActions(({ context: { isInitiator, successor, token, balance, isBlack }, enqueue }) => {
+    passToken: handle(({ context: { isInitiator, successor, token, balance, isBlack }, send }) => {
       const next =
         token === null || isInitiator
           ? { sum: 0, isBlack: false }
           : { sum: token.sum + balance, isBlack: token.isBlack || isBlack };
-      enqueue(send(successor, { type: 'token', token: next }));
-      enqueue.assign({ token: null, isBlack: false });
+      send(successor, { type: 'token', token: next });
+      return { token: null, isBlack: false };
     }),
   },
 }).createMachine({

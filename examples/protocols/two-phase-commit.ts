@@ -1,4 +1,13 @@
-import { always, eventually, nodeTypes, protocol, reply, send, sometimes } from 'actorum/protocol';
+import {
+  always,
+  eventually,
+  nodeTypes,
+  protocol,
+  type RequestEvent,
+  reply,
+  send,
+  sometimes,
+} from 'actorum/protocol';
 import { assign, setup } from 'xstate';
 
 /**
@@ -9,12 +18,12 @@ const COUNTS_DUPLICATES = Boolean(process.env.BUG);
 
 type Phase = 'working' | 'collecting' | 'prepared' | 'committed' | 'aborted';
 type Context = { peers: string[]; votes: string[]; phase: Phase };
-type Message = { type: 'begin' | 'prepare' | 'yes' | 'inquire' | 'commit' | 'abort' };
+type Message = { type: 'prepare' | 'yes' | 'inquire' | 'commit' | 'abort' };
 
 const peers = ({ context }: { context: Context }) => context.peers;
 
 const node = setup({
-  types: nodeTypes<never, Context, Message>(),
+  types: nodeTypes<RequestEvent<'begin'>, Context, Message>(),
   guards: {
     was: ({ context }, phase: Phase) => context.phase === phase,
     isNewVote: ({ context, event }) => COUNTS_DUPLICATES || !context.votes.includes(event.src),

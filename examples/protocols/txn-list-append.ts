@@ -1,15 +1,15 @@
 import {
   always,
   eventuallyAlways,
+  handle,
   type Json,
   type ListOperation,
   nodeTypes,
   protocol,
   type Requests,
-  reply,
   rpc,
 } from 'actorum/protocol';
-import { assign, enqueueActions, setup } from 'xstate';
+import { assign, setup } from 'xstate';
 
 /**
  * Strictly serializable transactions over a shared log (Balakrishnan et al., "Tango", 2013). The keys 0, 1, 2, … of
@@ -49,12 +49,11 @@ const node = setup({
   actors: { rpc },
   guards: { hasWaiting: ({ context }) => context.waiting.length > 0 },
   actions: {
-    apply: enqueueActions(({ context, enqueue }, entry: Entry) => {
+    apply: handle(({ context, reply }, entry: Entry) => {
       const { lists, results } = execute(context.lists, entry.requests);
-      enqueue.assign({ lists, applied: context.applied + 1 });
-      if (entry.proposer !== context.proposer) return;
-      for (const { request, txn } of results) enqueue(reply(request, { type: 'txn_ok', txn }));
-      enqueue.assign({ waiting: context.waiting.slice(results.length) });
+      const own = entry.proposer === context.proposer ? results : [];
+      for (const { request, txn } of own) reply(request, { type: 'txn_ok', txn });
+      return { lists, applied: context.applied + 1, waiting: context.waiting.slice(own.length) };
     }),
   },
 }).createMachine({

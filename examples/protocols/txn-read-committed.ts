@@ -1,13 +1,13 @@
 import {
   eventuallyAlways,
+  handle,
   type Json,
   nodeTypes,
   protocol,
   type RegisterOperation,
-  reply,
   send,
 } from 'actorum/protocol';
-import { assign, enqueueActions, setup } from 'xstate';
+import { assign, setup } from 'xstate';
 
 /**
  * Totally available transactions with read committed isolation (Bailis et al., "Highly Available Transactions", 2014).
@@ -61,10 +61,10 @@ const node = setup({
   }),
   on: {
     txn: {
-      actions: enqueueActions(({ context, event, enqueue }) => {
+      actions: handle(({ context, event, reply }) => {
         const { clock, registers, txn } = execute(context, event.txn);
-        enqueue.assign({ clock, registers });
-        enqueue(reply({ type: 'txn_ok', txn }));
+        reply({ type: 'txn_ok', txn });
+        return { clock, registers };
       }),
     },
     gossip: {

@@ -1,14 +1,14 @@
 import {
   eventuallyAlways,
+  handle,
   type Json,
   nodeTypes,
   protocol,
   type RegisterOperation,
   type Requests,
-  reply,
   rpc,
 } from 'actorum/protocol';
-import { assign, enqueueActions, setup } from 'xstate';
+import { assign, setup } from 'xstate';
 
 /**
  * Strictly serializable transactions by optimistic concurrency control. The keys 0, 1, 2, … of lin-kv hold the writes of
@@ -53,8 +53,8 @@ const node = setup({
       registers: { ...context.registers, ...writes },
       version: context.version + 1,
     })),
-    confirmBatch: enqueueActions(({ context, enqueue }) => {
-      for (const request of context.batch) enqueue(reply(request, { type: 'txn_ok', txn: request.txn }));
+    confirmBatch: handle(({ context, reply }) => {
+      for (const request of context.batch) reply(request, { type: 'txn_ok', txn: request.txn });
     }),
     dropBatch: assign(({ context }) => ({ waiting: context.waiting.slice(context.batch.length), batch: [] })),
   },

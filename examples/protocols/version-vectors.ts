@@ -1,5 +1,5 @@
-import { type Json, nodeTypes, protocol, reply, send, type VersionVector } from 'actorum/protocol';
-import { assign, enqueueActions, setup } from 'xstate';
+import { handle, type Json, nodeTypes, protocol, reply, send, type VersionVector } from 'actorum/protocol';
+import { assign, setup } from 'xstate';
 
 /**
  * A store that keeps concurrent writes as siblings (Parker et al., "Detection of Mutual Inconsistency in Distributed
@@ -62,10 +62,10 @@ const node = setup({
       ),
     },
     vv_write: {
-      actions: enqueueActions(({ context, event: { src, key, value, context: seen }, enqueue }) => {
+      actions: handle(({ context, event: { src, key, value, context: seen }, reply }) => {
         const vc = { ...seen, [src]: (seen[src] ?? 0) + 1 };
-        enqueue.assign({ store: merge(context.store, { [JSON.stringify(key)]: [{ value, vc }] }) });
-        enqueue(reply({ type: 'vv_write_ok', vc }));
+        reply({ type: 'vv_write_ok', vc });
+        return { store: merge(context.store, { [JSON.stringify(key)]: [{ value, vc }] }) };
       }),
     },
     vv_read: {

@@ -1,5 +1,5 @@
-import { type Json, nodeTypes, protocol, reply } from 'actorum/protocol';
-import { assign, enqueueActions, setup } from 'xstate';
+import { handle, type Json, nodeTypes, protocol, reply } from 'actorum/protocol';
+import { assign, setup } from 'xstate';
 
 /** Wrong on purpose: each node has its own logs. See docs/learn/kafka.md. */
 
@@ -10,10 +10,10 @@ const node = setup({ types: nodeTypes<'kafka', Context>() }).createMachine({
   context: { logs: {}, committed: {} },
   on: {
     send: {
-      actions: enqueueActions(({ context: { logs }, event: { key, msg }, enqueue }) => {
+      actions: handle(({ context: { logs }, event: { key, msg }, reply }) => {
         const log = logs[key] ?? [];
-        enqueue.assign({ logs: { ...logs, [key]: [...log, msg] } });
-        enqueue(reply({ type: 'send_ok', offset: log.length }));
+        reply({ type: 'send_ok', offset: log.length });
+        return { logs: { ...logs, [key]: [...log, msg] } };
       }),
     },
     poll: {

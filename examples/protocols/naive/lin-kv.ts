@@ -1,5 +1,5 @@
-import { type Json, nodeTypes, protocol, reply, send } from 'actorum/protocol';
-import { assign, enqueueActions, setup } from 'xstate';
+import { handle, type Json, nodeTypes, protocol, reply } from 'actorum/protocol';
+import { assign, setup } from 'xstate';
 
 /** Wrong on purpose: each node replies from its own copy. See docs/learn/lin-kv.md. */
 
@@ -10,9 +10,9 @@ type Message = { type: 'replicate' } & Write;
 const node = setup({
   types: nodeTypes<'lin-kv', Context, Message>(),
   actions: {
-    commit: enqueueActions(({ context, enqueue }, { key, value }: Write) => {
-      enqueue.assign({ values: { ...context.values, [JSON.stringify(key)]: value } });
-      enqueue(send(context.peers, { type: 'replicate', key, value }));
+    commit: handle(({ context, send }, { key, value }: Write) => {
+      send(context.peers, { type: 'replicate', key, value });
+      return { values: { ...context.values, [JSON.stringify(key)]: value } };
     }),
   },
 }).createMachine({

@@ -1,5 +1,5 @@
-import { type Json, type ListOperation, nodeTypes, protocol, reply, send } from 'actorum/protocol';
-import { assign, enqueueActions, setup } from 'xstate';
+import { handle, type Json, type ListOperation, nodeTypes, protocol } from 'actorum/protocol';
+import { assign, setup } from 'xstate';
 
 /** Wrong on purpose: a node commits first, and replicates afterwards. See docs/learn/txn-list-append.md. */
 
@@ -22,11 +22,11 @@ const node = setup({ types: nodeTypes<'txn-list-append', Context, Message>() }).
   context: ({ input }) => ({ peers: input.nodes.filter((name) => name !== input.id), lists: {} }),
   on: {
     txn: {
-      actions: enqueueActions(({ context, event, enqueue }) => {
+      actions: handle(({ context, event, send, reply }) => {
         const { lists, txn } = execute(context, event.txn);
-        enqueue.assign({ lists });
-        enqueue(reply({ type: 'txn_ok', txn }));
-        enqueue(send(context.peers, { type: 'replicate', txn }));
+        reply({ type: 'txn_ok', txn });
+        send(context.peers, { type: 'replicate', txn });
+        return { lists };
       }),
     },
     replicate: { actions: assign({ lists: ({ context, event }) => execute(context, event.txn).lists }) },

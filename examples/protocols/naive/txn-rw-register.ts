@@ -1,5 +1,5 @@
-import { type Json, nodeTypes, protocol, type RegisterOperation, reply, send } from 'actorum/protocol';
-import { assign, enqueueActions, setup } from 'xstate';
+import { handle, type Json, nodeTypes, protocol, type RegisterOperation } from 'actorum/protocol';
+import { assign, setup } from 'xstate';
 
 /** Wrong on purpose: each write is replicated on its own. See docs/learn/txn-rw-register.md. */
 
@@ -11,16 +11,16 @@ const node = setup({ types: nodeTypes<'txn-read-committed', Context, Message>() 
   context: ({ input }) => ({ peers: input.nodes.filter((name) => name !== input.id), registers: {} }),
   on: {
     txn: {
-      actions: enqueueActions(({ context, event, enqueue }) => {
+      actions: handle(({ context, event, send, reply }) => {
         const registers = { ...context.registers };
         const txn = event.txn.map(([f, key, value]): RegisterOperation => {
           if (f === 'r') return [f, key, registers[JSON.stringify(key)] ?? null];
           registers[JSON.stringify(key)] = value;
-          enqueue(send(context.peers, { type: 'replicate', key, value }));
+          send(context.peers, { type: 'replicate', key, value });
           return [f, key, value];
         });
-        enqueue.assign({ registers });
-        enqueue(reply({ type: 'txn_ok', txn }));
+        reply({ type: 'txn_ok', txn });
+        return { registers };
       }),
     },
     replicate: {

@@ -11,7 +11,9 @@ const MAX_WATCHED = 2000;
 
 /** Each bundle has its own copy of this module, and they share the state. */
 const KEY = Symbol.for('actorum.plainAction');
-const shared = globalThis as { [KEY]?: { isRunning: boolean; created?: Created[] | undefined } };
+const shared = globalThis as {
+  [KEY]?: { isRunning: boolean; isHandling?: boolean; created?: Created[] | undefined };
+};
 shared[KEY] ??= { isRunning: false };
 
 /** Whether the code that runs now belongs to a plain function among the actions of a node. */
@@ -22,18 +24,30 @@ export const plainAction = shared[KEY];
  * @throws TypeError with the stack of the creator's caller, if that is a plain action
  */
 export function noteCreation(name: string, creator: (...args: never[]) => unknown): Created {
-  const { isRunning, created } = plainAction;
+  const { isRunning, isHandling, created } = plainAction;
   const action = { name, hasRun: false };
   if (created !== undefined && created.length < MAX_WATCHED) {
     Error.captureStackTrace?.(action, creator);
     created.push(action);
   }
-  if (!isRunning) return action;
-  const error = new TypeError(
-    `${name}() returns an action, which this function drops. Write actions: ${name}(…), or enqueue(${name}(…)) in enqueueActions`,
-  );
+  if (!isRunning && !isHandling) return action;
+  const remedy =
+    isHandling && name !== 'complete'
+      ? `Take it from the argument of handle(), as in ({ context, ${name} }) => …`
+      : `Write actions: ${name}(…), or enqueue(${name}(…)) in enqueueActions`;
+  const error = new TypeError(`${name}() returns an action, which this function drops. ${remedy}`);
   Error.captureStackTrace?.(error, creator);
   throw error;
+}
+
+/** Runs the function of `handle`, which would also drop an action that it creates. */
+export function runHandler<Result>(handler: () => Result): Result {
+  plainAction.isHandling = true;
+  try {
+    return handler();
+  } finally {
+    plainAction.isHandling = false;
+  }
 }
 
 /**

@@ -18,8 +18,11 @@ export {
   errorCode,
   type Rpc,
   type RpcInput,
+  type RpcOutput,
   reply,
   rpc,
+  type ServiceCall,
+  type ServiceReply,
   send,
 } from './actions.ts';
 export {
@@ -32,13 +35,16 @@ export {
   type ProtocolDefinition,
   type ProtocolOptions,
   protocol,
+  type Receiver,
   type RoleCharts,
   type RoleSnapshots,
   type ScriptedBody,
+  type ScriptedReply,
   type ScriptedRequest,
   type StateCondition,
   type WorkloadOptions,
 } from './definition.ts';
+export { type ContextChanges, type HandlerArgs, handle } from './handle.ts';
 export * from './messages.ts';
 export { always, type Claim, eventually, eventuallyAlways, sometimes } from './properties.ts';
 export type { Failures, ProtocolRole, RoleMembers, RoleOptions, Tolerance } from './roles.ts';

@@ -5,14 +5,15 @@ import type { RoleMembers } from './roles.ts';
 /**
  * The input of a protocol's chart.
  * @typeParam Context the chart's context
+ * @typeParam Role the names of the protocol's roles
  */
-export type ProtocolInput<Context = { readonly [field: string]: Json }> = {
+export type ProtocolInput<Context = { readonly [field: string]: Json }, Role extends string = string> = {
   /** The name of this node, or of this client. */
   readonly id: string;
   /** The names of all nodes, including this one, in the same order at every node. */
   readonly nodes: readonly string[];
   /** The names of the nodes of each role. Only a protocol with `roles` has this field. */
-  readonly roles: RoleMembers;
+  readonly roles: RoleMembers<Role>;
   /** The durable fields as they were before a crash. Empty at the first start. */
   readonly stored: Partial<Context>;
 };
@@ -69,12 +70,29 @@ export type CompletionOf<Event> = [Extract<Event, { type: 'operation' }>] extend
     ? Reply
     : AnyEventObject;
 
-/** The replies that fit a request. If the request's type declares none, any body fits. */
-export type ReplyTo<Event> = Event extends unknown
-  ? '~reply' extends keyof Event
-    ? NonNullable<Event['~reply']>
-    : AnyEventObject
+/** A message of a node or a client chart, as it arrives. Its reply is another one of the declared messages, or an error. */
+export type ReceivedMessage<Message> = Message &
+  Sender & {
+    /** Exists only as a type, for `reply`. */
+    '~reply'?: Message | ErrorReply;
+  };
+
+/**
+ * The replies that fit a request.
+ * @typeParam Otherwise those that fit if its type declares none, as with a stored `Sender`
+ */
+export type ReplyTo<Request, Otherwise = AnyEventObject> = Request extends unknown
+  ? string extends keyof Request
+    ? Otherwise
+    : '~reply' extends keyof Request
+      ? NonNullable<Request['~reply']>
+      : Otherwise
   : never;
+
+/** All replies that these events declare. In a chart without such types, any body fits. */
+export type AnyReply<Event> = [ReplyTo<Event, never>] extends [never]
+  ? AnyEventObject
+  : ReplyTo<Event, never>;
 
 /** A micro-operation of `txn-list-append`. The value of a read is null in the request. */
 export type ListOperation =
@@ -154,8 +172,9 @@ export type OperationOf<Workload> = WithoutFields<RequestBody<RequestsOf<Workloa
  *
  * @typeParam Workload the name of the workload whose requests the node gets, a union of `RequestEvent`s, or `never`
  * @typeParam Context the chart's context
- * @typeParam Message the bodies that nodes send to each other. They arrive with `src`
+ * @typeParam Message the bodies that nodes send to each other, also as replies. They arrive with `src`
  * @typeParam Internal events that do not come from the network, such as those of `raise` and `sendParent`
+ * @typeParam Role the names of the protocol's roles, for `input.roles`
  * @example
  * setup({ types: nodeTypes<'broadcast', { seen: Json[] }, { type: 'gossip'; message: Json }>() })
  */
@@ -164,11 +183,12 @@ export function nodeTypes<
   Context extends MachineContext = MachineContext,
   Message extends EventObject = never,
   Internal extends EventObject = never,
+  Role extends string = string,
 >() {
   return {} as {
     context: Context;
-    input: ProtocolInput<Context>;
-    events: RequestsOf<Workload> | (Message & Sender) | Internal;
+    input: ProtocolInput<Context, Role>;
+    events: RequestsOf<Workload> | ReceivedMessage<Message> | Internal;
     emitted: SendEvent<Message>;
   };
 }
@@ -179,6 +199,7 @@ export function nodeTypes<
  * @typeParam Workload the name of the workload whose operations the client gets, or a union of `RequestEvent`s
  * @typeParam Context the chart's context
  * @typeParam Message the bodies that the client and the nodes send to each other. They arrive with `src`
+ * @typeParam Role the names of the protocol's roles, for `input.roles`
  * @example
  * setup({ types: clientTypes<'lin-kv', { attempts: number }, Message>() })
  */
@@ -186,11 +207,12 @@ export function clientTypes<
   Workload extends keyof Requests | EventObject,
   Context extends MachineContext = MachineContext,
   Message extends EventObject = never,
+  Role extends string = string,
 >() {
   return {} as {
     context: Context;
-    input: Omit<ProtocolInput, 'stored'>;
-    events: OperationEvent<OperationOf<Workload>, ReplyTo<RequestsOf<Workload>>> | (Message & Sender);
+    input: Omit<ProtocolInput<object, Role>, 'stored'>;
+    events: OperationEvent<OperationOf<Workload>, ReplyTo<RequestsOf<Workload>>> | ReceivedMessage<Message>;
     emitted: SendEvent<Message>;
   };
 }
@@ -200,6 +222,7 @@ export function clientTypes<
  *
  * @typeParam State the other fields of the context
  * @typeParam Event the events from its parent and its children
+ * @typeParam Message the bodies that it sends to nodes
  * @example
  * setup({ types: childTypes<{ request: Requests['kafka'] }, { attempts: number }>() })
  */
@@ -207,6 +230,7 @@ export function childTypes<
   Input extends MachineContext,
   State extends object = object,
   Event extends EventObject = AnyEventObject,
+  Message extends EventObject = never,
 >() {
-  return {} as { context: Input & State; input: Input; events: Event; emitted: SendEvent };
+  return {} as { context: Input & State; input: Input; events: Event; emitted: SendEvent<Message> };
 }

@@ -31,7 +31,9 @@ export type ProtocolRole = {
 };
 
 /** The names of the nodes of each role. Each role has at least one. */
-export type RoleMembers = { readonly [role: string]: readonly [string, ...string[]] };
+export type RoleMembers<Role extends string = string> = {
+  readonly [role in Role]: readonly [string, ...string[]];
+};
 
 type Counted = Pick<ProtocolRole, 'name' | 'count'>;
 

@@ -19,7 +19,7 @@ const passOn = (field: 'output' | 'error') => ({
 /** It passes each request to a service, and ignores those that arrive meanwhile. */
 const node = setup({
   types: { context: {} as { request: AnyEventObject | null } },
-  actors: { rpc },
+  actors: { rpc: rpc.typed<AnyEventObject>() },
   actions: { keep: assign({ request: ({ event }) => event }) },
 }).createMachine({
   context: { request: null },

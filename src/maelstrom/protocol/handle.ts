@@ -1,0 +1,115 @@
+import {
+  type ActionFunction,
+  type AnyEventObject,
+  assertEvent,
+  type EventObject,
+  enqueueActions,
+  type MachineContext,
+  type ParameterizedObject,
+} from 'xstate';
+import { type Destination, requireSender, toReplyEvent, toSendEvents } from './actions.ts';
+import { runHandler } from './dropped-action.ts';
+import type { AnyReply, ReplyTo, SendEvent, Sender } from './messages.ts';
+
+/**
+ * The first argument of the function in `handle`.
+ * @typeParam Current the event that the action gets, among all of the chart's events
+ */
+export type HandlerArgs<Context, Current, Event, Emitted> = {
+  readonly context: Context;
+  readonly event: Current;
+  /** Sends a message to one name, or to each of a list. */
+  send(dest: Destination, body: Emitted extends SendEvent<infer Body> ? Body : AnyEventObject): void;
+  readonly reply: {
+    /** Replies to the current message. */
+    (body: ReplyTo<Current, AnyReply<Event>>): void;
+    /** Replies to an earlier request. If that is null, it does nothing. */
+    <Request extends Sender>(request: Request | null, body: ReplyTo<Request, AnyReply<Event>>): void;
+  };
+};
+
+/** The result of the function in `handle`. TypeScript accepts unknown fields in a function's result, unless they are `never`. */
+export type ContextChanges<Context, Changes> = Changes extends object
+  ? Changes & { readonly [Field in Exclude<keyof Changes, keyof Context>]: undefined }
+  : Changes;
+
+/** @inline */
+type AnyParams = ParameterizedObject['params'] | undefined;
+// biome-ignore lint/suspicious/noConfusingVoidType: a function without a `return` changes nothing.
+type Nothing = void;
+
+/**
+ * An action that runs a function, which may send and reply, and returns the fields of the context that change. Leave
+ * decisions to states and guards, so that the chart shows them.
+ *
+ * @example
+ * add: {
+ *   actions: handle(({ context, event, send, reply }) => {
+ *     send(context.peers, { type: 'added', delta: event.delta });
+ *     reply({ type: 'add_ok' });
+ *     return { sum: context.sum + event.delta };
+ *   }),
+ * }
+ */
+export function handle<
+  Context extends MachineContext,
+  Current extends EventObject,
+  Event extends EventObject,
+  Params extends AnyParams,
+  Emitted extends EventObject,
+  Changes extends Partial<Context> | Nothing,
+>(
+  handler: (
+    args: HandlerArgs<Context, Current, Event, Emitted>,
+    params: Params,
+  ) => ContextChanges<Context, Changes>,
+): ActionFunction<Context, Current, Event, Params, never, never, never, never, Emitted>;
+/**
+ * The same for one type of event. In `setup`, an action may get any event, so this narrows it. Another event is an error.
+ *
+ * @example
+ * setup({ actions: { vote: handle('ask', ({ event }) => ({ votedFor: event.src })) } })
+ */
+export function handle<
+  Context extends MachineContext,
+  Current extends EventObject,
+  Event extends EventObject,
+  Params extends AnyParams,
+  Emitted extends EventObject,
+  Type extends Current['type'],
+  Changes extends Partial<Context> | Nothing,
+>(
+  type: Type,
+  handler: (
+    args: HandlerArgs<Context, Current & { type: Type }, Event, Emitted>,
+    params: Params,
+  ) => ContextChanges<Context, Changes>,
+): ActionFunction<Context, Current, Event, Params, never, never, never, never, Emitted>;
+export function handle(...handleArguments: unknown[]): unknown {
+  const handler = handleArguments.at(-1);
+  const [type] = handleArguments.slice(0, -1) as string[];
+  if (typeof handler !== 'function')
+    throw new TypeError(
+      `handle() got ${typeof handler}; it takes a function such as ({ context, event }) => changes`,
+    );
+  return enqueueActions(({ context, event, enqueue }, params) => {
+    if (type !== undefined) assertEvent(event, type);
+    const send = (dest: Destination, body: unknown) => {
+      for (const sent of toSendEvents(dest, body)) enqueue.emit(sent);
+    };
+    const reply = (...replyArguments: unknown[]) => {
+      const request = (replyArguments.length === 1 ? event : replyArguments[0]) as Sender | null;
+      if (request === null) return;
+      requireSender(request, 'reply(context.request, body)');
+      enqueue.emit(toReplyEvent(request, replyArguments.at(-1) as object));
+    };
+    const changes: unknown = runHandler(() => handler({ context, event, send, reply }, params));
+    if (changes === undefined || changes === null) return;
+    if (changes instanceof Promise) changes.catch(() => {});
+    if (typeof changes !== 'object' || Array.isArray(changes) || changes instanceof Promise)
+      throw new TypeError(
+        'the function of handle() must return the fields that change, or nothing, and cannot be async',
+      );
+    enqueue.assign(() => changes);
+  });
+}
