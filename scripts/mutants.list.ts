@@ -1263,6 +1263,14 @@ export const MUTANTS: readonly Mutant[] = [
     title: 'happens again',
   },
   {
+    name: 'progress: a delay excuses a missing reply',
+    file: 'src/testing/workloads/calm-load.ts',
+    search: 'if (!owesEveryReply) return null;',
+    replace: 'if (owesEveryReply !== null) return null;',
+    test: 'test/testing/workloads/progress-sentences.test.ts',
+    title: 'lets only a lost message or a crash excuse',
+  },
+  {
     name: 'progress: no node is kept away',
     file: 'src/testing/faults/outage.ts',
     search: 'for (const name of away) {',

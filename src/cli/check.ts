@@ -15,10 +15,18 @@ import {
 } from '../testing/model-check/counterexample.ts';
 import { jsonText, type Model } from '../testing/model-check/model.ts';
 import { PROTOCOLS, type ProtocolSearch } from '../testing/model-check/models/index.ts';
-import { ProtocolCheck } from '../testing/model-check/protocol/check.ts';
+import { type ProtocolBounds, ProtocolCheck } from '../testing/model-check/protocol/check.ts';
 import { recordTrace } from '../testing/model-check/protocol/counterexample.ts';
 import { predictBound, suggestBound } from '../testing/model-check/protocol/growth.ts';
-import { concludeCheck, formatResult, summarize } from '../testing/model-check/protocol/report.ts';
+import {
+  concludeCheck,
+  concludeRounds,
+  findDecisiveRound,
+  formatResult,
+  formatRound,
+  summarize,
+} from '../testing/model-check/protocol/report.ts';
+import { checkInRounds, describeRound, type Round } from '../testing/model-check/protocol/rounds.ts';
 import {
   combineResults,
   type FinishedSearch,
@@ -28,6 +36,7 @@ import {
 } from '../testing/model-check/report.ts';
 import type { CheckResult, Progress as SearchProgress } from '../testing/model-check/result.ts';
 import { fitSentence } from '../testing/steps/print.ts';
+import { workloadOf } from '../testing/workloads/user-protocol.ts';
 import { type Conclusion, conclude, formatUnchecked, type Judgement } from '../testing/workloads/verdict.ts';
 import type { TraceRecord } from '../trace/format.ts';
 import { counted, formatNumber } from '../util/format.ts';
@@ -40,6 +49,9 @@ import { type LoadServerTools, NO_SERVER } from './server-tools.ts';
 import { ProgressLine, untilInterrupted, warnAs } from './terminal.ts';
 
 const warn = warnAs('check');
+
+/** The default time for a check in rounds. */
+const ROUNDS_SECONDS = 30;
 
 /** The bounds of a user's protocol. */
 const OWN_LIMITS = new Map<string, { min: number; max: number; help?: string }>([
@@ -64,7 +76,9 @@ const BOUNDED = verdictCommand(
   'check',
   `Explores every order of events, messages, timers and results in a few durable actors, in your own protocol, or in one of Actorum's. If a property can be violated, it prints a counterexample.
 
-The file exports a scenario (docs/test-your-actors.md) or a protocol (docs/write-a-protocol.md). In place of a file, you can name one of Actorum's protocols: ${inWords(PROTOCOLS.map(({ name }) => name))}. A property that no search could have violated is reported as "not exercised".`,
+The file exports a scenario (docs/test-your-actors.md) or a protocol (docs/write-a-protocol.md). In place of a file, you can name one of Actorum's protocols: ${inWords(PROTOCOLS.map(({ name }) => name))}. A property that no search could have violated is reported as "not exercised".
+
+Without a bound, your protocol is checked in rounds with more and more timeouts and crashes, for up to ${ROUNDS_SECONDS} s. With --nodes, --crashes, --timeouts, --losses or --max-states, there is one search, which has no time limit by default.`,
 ).usage('<file | protocol> [options]');
 for (const [limit, { help }] of OWN_LIMITS)
   if (help) BOUNDED.option(`--${limit} <n>`, `for a protocol: ${help}`);
@@ -73,7 +87,11 @@ const CHECK = BOUNDED.option(
   'stop after exploring this many states',
   integer(0, Number.MAX_SAFE_INTEGER),
 )
-  .option('--seconds <n>', 'stop after this many seconds', integer(0, Number.MAX_SAFE_INTEGER))
+  .option(
+    '--seconds <n>',
+    `stop after this many seconds (default: ${ROUNDS_SECONDS} for rounds, and otherwise no limit)`,
+    integer(0, Number.MAX_SAFE_INTEGER),
+  )
   .option('--test <file>', 'write the counterexample as a Vitest test')
   .addOption(new Option('--actors <file>').hideHelp());
 for (const limit of LIMITS)
@@ -88,7 +106,8 @@ CHECK.addHelpText(
   'after',
   `
 Examples:
-  npx actorum check examples/protocols/paxos.ts --crashes 1
+  npx actorum check examples/protocols/paxos.ts
+  npx actorum check examples/protocols/raft.ts --timeouts 1
   npx actorum check examples/order/order.ts
   npx actorum check raft --timeouts 2 --writes 1
 
@@ -288,31 +307,56 @@ function refuseOtherLimits(subject: string, given: ReadonlyMap<string, string>, 
   throw new UsageError(`${subject} has no --${wrong}`, `it takes ${inWords(possible)}`);
 }
 
-/** Checks a user's protocol. Resolves with the exit code. */
 function needsHint(soFar: SearchProgress, cpuMs: number): boolean {
   if (cpuMs < HINT_AFTER.stalledCpuMs) return false;
   return cpuMs >= HINT_AFTER.cpuMs || soFar.bytes > soFar.states * HINT_AFTER.stalledBytesPerState;
 }
 
-async function checkProtocol(
+/** A finished search of a user's protocol, with the options that repeat it, and the verdict of the whole command. */
+type ProtocolOutcome = Pick<Round, 'check' | 'conclusion'> & {
+  readonly settings: ProtocolBounds;
+  readonly verdict: Conclusion;
+  /** Further fields for `--json`. */
+  readonly details?: object;
+};
+
+function searchInRounds(path: string, protocol: ProtocolDefinition, options: RunOptions): ProtocolOutcome {
+  const { seconds = ROUNDS_SECONDS, consistencyModels } = options;
+  const common = { ...(consistencyModels && { consistencyModels }) };
+  const progress = new ProgressLine();
+  let roundBeganMs = monotonicMs();
+  const result = checkInRounds(protocol, {
+    ...common,
+    timeMs: seconds * 1000,
+    onProgress(bounds, soFar) {
+      if (options.json || options.quiet) return;
+      const elapsedSeconds = (monotonicMs() - roundBeganMs) / 1000;
+      progress.show(() => `${path}, ${describeRound(bounds)}: ${progressText(soFar, elapsedSeconds)}`);
+    },
+    onRound(round, elapsedMs) {
+      progress.end();
+      printDetail(options, `${formatRound(round, elapsedMs / 1000)}\n`);
+      roundBeganMs = monotonicMs();
+    },
+  });
+  printDetail(options, '\n');
+  const { check, conclusion, bounds } = findDecisiveRound(result);
+  const isCovered =
+    conclusion.type === 'holds' || conclusion.type === 'never' || conclusion.type === 'not found';
+  const details = {
+    covered: isCovered ? result.rounds.map((one) => one.bounds) : [],
+    unfinished: result.unfinished,
+  };
+  return { check, conclusion, settings: { ...bounds, ...common }, verdict: concludeRounds(result), details };
+}
+
+function searchOnce(
   path: string,
   protocol: ProtocolDefinition,
-  given: ReadonlyMap<string, string>,
-  options: RunOptions & { readonly watched: Watched | null },
-): Promise<number> {
-  refuseOtherLimits(path, given, [...OWN_LIMITS.keys()]);
-  const bounds: { [limit: string]: number } = {};
-  for (const [limit, range] of OWN_LIMITS) {
-    const text = given.get(limit);
-    if (text !== undefined) bounds[limit] = numberOption(`--${limit}`, text, { ...range, whole: true });
-  }
-  const {
-    seconds = Number.POSITIVE_INFINITY,
-    maxStates = MAX_STATES,
-    json,
-    watched,
-    consistencyModels,
-  } = options;
+  bounds: ProtocolBounds,
+  options: RunOptions,
+): ProtocolOutcome {
+  const { seconds = Number.POSITIVE_INFINITY, maxStates = MAX_STATES, consistencyModels } = options;
   const settings = { ...bounds, ...(consistencyModels && { consistencyModels }) };
   const beganMs = monotonicMs();
   const progress = new ProgressLine();
@@ -337,17 +381,44 @@ async function checkProtocol(
     return showProgress(soFar);
   };
   const search: ProtocolCheck = new ProtocolCheck(protocol, { ...settings, maxStates, onProgress });
-  if (consistencyModels && !search.workloadChecker.workload.settings?.includes('consistencyModels'))
-    warn(
-      `--consistency-models has no effect on ${protocol.workload === null ? 'a protocol without a workload' : search.workloadChecker.workload.name}`,
-    );
   const conclusion = search.run();
   progress.end();
+  return { check: search, conclusion, settings, verdict: concludeCheck(search, conclusion) };
+}
+
+/** Checks a user's protocol. Resolves with the exit code. */
+async function checkProtocol(
+  path: string,
+  protocol: ProtocolDefinition,
+  given: ReadonlyMap<string, string>,
+  options: RunOptions & { readonly watched: Watched | null },
+): Promise<number> {
+  refuseOtherLimits(path, given, [...OWN_LIMITS.keys()]);
+  const bounds: { [limit: string]: number } = {};
+  for (const [limit, range] of OWN_LIMITS) {
+    const text = given.get(limit);
+    if (text !== undefined) bounds[limit] = numberOption(`--${limit}`, text, { ...range, whole: true });
+  }
+  const { json, watched, consistencyModels } = options;
+  if (consistencyModels) {
+    const { name, settings } = workloadOf(protocol);
+    const subject = protocol.workload === null ? 'a protocol without a workload' : name;
+    if (!settings?.includes('consistencyModels')) warn(`--consistency-models has no effect on ${subject}`);
+  }
+  const beganMs = monotonicMs();
+  const isBounded = given.size > 0 || options.maxStates !== undefined;
+  const {
+    check: search,
+    conclusion,
+    settings,
+    verdict,
+    details,
+  } = isBounded ? searchOnce(path, protocol, bounds, options) : searchInRounds(path, protocol, options);
   const result = summarize(search, conclusion);
   // Explaining a counterexample may take a second search.
   const isExplained = !(json || options.quiet);
-  const text = isExplained ? formatResult(search, conclusion, (monotonicMs() - beganMs) / 1000) : '';
-  if (json) process.stdout.write(`${jsonText(result)}\n`);
+  const text = isExplained ? formatResult(search, conclusion, (monotonicMs() - beganMs) / 1000, verdict) : '';
+  if (json) process.stdout.write(`${jsonText({ ...result, ...details })}\n`);
   printDetail(options, `${path}: ${text}\n`);
   const code = (test: string) => ({
     imports: [],
@@ -356,18 +427,17 @@ async function checkProtocol(
     options: settings,
   });
   if (result.verdict === 'violated') offerTest(result, code, options);
-  const exitCode = printVerdict(options, concludeCheck(search, conclusion));
+  const exitCode = printVerdict(options, verdict);
   if (watched !== null && conclusion.type === 'counterexample') {
     const command = commandLine('check', [
       path,
       ...Object.entries(settings).flatMap(([name, value]) => [flagOf(name), String(value)]),
     ]);
     const records: TraceRecord[] = [];
-    const { verdict } = concludeCheck(search, conclusion);
     recordTrace(
       search.model,
       conclusion.counterexample,
-      verdict.text.split('\n', 1)[0]!,
+      verdict.verdict.text.split('\n', 1)[0]!,
       (one) => records.push(one) > 0,
     );
     const first = { nodes: search.reactions.cluster.nodes, steps: result.trace, records };

@@ -207,6 +207,11 @@ export function findBrokenAssumption(assumptions: Assumptions, injection: Inject
   return option;
 }
 
+/** Whether a fault can lose a message, although no node crashes. */
+export function losesMessages(injection: Injection): boolean {
+  return injection.fault === 'client-loss' || breaksAssumption(injection, 'lossless');
+}
+
 export function hasCrashes(injections: readonly Injection[]): boolean {
   return someFault(injections, ({ stops }) => stops === 'down');
 }

@@ -250,7 +250,8 @@ function abridge(lines: readonly string[], most: number): string[] {
 export function describeOperation(operation: RecordedOperation, when?: string): string {
   const { invocation, completion, process, f, outcome } = operation;
   if (process === INITIAL_PROCESS) return `the initial value ${show(invocation.value)}`;
-  const reads = f === 'read' || f === 'ryw_read';
+  const reads = f === 'read' || f === 'ryw_read' || f === 'final_read';
+  const key = f === 'final_read' && invocation.key !== undefined ? ` of key ${show(invocation.key)}` : '';
   const seen = completion?.value === undefined ? '' : ` -> ${show(completion.value)}`;
   const value = reads ? seen : ` ${show(invocation.value)}`;
   const creates = invocation.createIfNotExists === true ? ' (may create)' : '';
@@ -264,5 +265,5 @@ export function describeOperation(operation: RecordedOperation, when?: string): 
   const shown = completion?.shownIndex === undefined ? '' : ` at index ${completion.shownIndex}`;
   const server = completion?.servedBy === undefined ? '' : ` by ${completion.servedBy}`;
   const asked = invocation.node === undefined ? '' : ` at ${invocation.node}`;
-  return `${clientOf(operation)}${asked}: ${f}${value}${creates} ${outcome}${error}${shown}${server} (${when ?? `${events}, ${times}`})`;
+  return `${clientOf(operation)}${asked}: ${f}${key}${value}${creates} ${outcome}${error}${shown}${server} (${when ?? `${events}, ${times}`})`;
 }

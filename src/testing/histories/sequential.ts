@@ -19,7 +19,7 @@ export type SequentialModel<State> = {
   readonly initial: State;
   /** The state after an operation, and its result; null if the operation is blocked in this state. */
   apply(state: State, invocation: HistoryEvent): { readonly state: State; readonly result: Result } | null;
-  /** Completes "the model has …". */
+  /** Completes "the model has …"; empty for a model without a state. */
   describe(state: State): string;
 };
 
@@ -304,12 +304,11 @@ function matches(expected: Result, actual: Result): boolean {
 /** Describes the end of the longest partial linearization, and why no operation can follow it. */
 function explain<State>(search: Search<State>, model: SequentialModel<State>): Contradiction {
   const { longest, required } = search;
+  const describeState = (state: State) =>
+    model.describe(state) ? `the model then has ${model.describe(state)}` : 'the model allows it';
   const placed: { readonly operation: RecordedOperation; readonly remark: string }[] = [];
   for (let at = longest; at.last !== null && placed.length < SHOWN_OPERATIONS; at = at.last.before)
-    placed.unshift({
-      operation: at.last.operation,
-      remark: `the model then has ${model.describe(at.state)}`,
-    });
+    placed.unshift({ operation: at.last.operation, remark: describeState(at.state) });
   const stuck = search.listCandidates(longest).map((position) => {
     const operation = required[position]!;
     const step = model.apply(longest.state, operation.invocation);
@@ -320,7 +319,8 @@ function explain<State>(search: Search<State>, model: SequentialModel<State>): C
   });
   const { operation: culprit, remark } = stuck[0]!;
   const call = `${describeRequest(culprit)} of ${clientOf(culprit)} returned ${describeBody(resultOf(culprit))}`;
-  const title = `The ${call}, but with ${model.describe(longest.state)} ${remark}`;
+  const state = model.describe(longest.state);
+  const title = `The ${call}, but ${state && `with ${state} `}${remark}`;
   const toLine = (one: (typeof placed)[number]) =>
     `  ${describeCall(one.operation)}  (${originOf(one.operation)}): ${one.remark}`;
   const covered = longest.position + longest.ahead.length;

@@ -31,7 +31,8 @@ export function check<L, E, S>(
   options?: SearchOptions,
 ): CheckResult<L, S, E> & Explained;
 /**
- * Covers every run of a protocol within the given bounds, as `actorum check` does.
+ * Covers every run of a protocol within the given bounds, as `actorum check` does with a bound on its command line. It
+ * makes no rounds, so its result does not depend on the machine.
  *
  * @example
  * assertOk(check(paxos, { crashes: 1 }));

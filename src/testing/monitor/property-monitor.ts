@@ -10,6 +10,7 @@ import { listUnhandledRequests } from '../../maelstrom/protocol/names.ts';
 import { type Cause, isClient, NodeActor, type NodeStep } from '../../maelstrom/protocol/node-actor.ts';
 import { describeMembers, roleOf } from '../../maelstrom/protocol/roles.ts';
 import { ChartError } from '../../maelstrom/protocol/values.ts';
+import { listStates } from '../../runtime/introspection/machines.ts';
 import { stateText } from '../../runtime/plain-data.ts';
 import { counted, formatSeconds, messageOf } from '../../util/format.ts';
 import { UsageError } from '../../util/usage.ts';
@@ -480,7 +481,7 @@ export class PropertyMonitor {
     const holds = this.#results.get(property);
     (holds ? this.#lastTrue : this.#lastFalse).set(property, this.#checks);
     if (!holds && property.kind === 'always')
-      this.#fail(property, `"${property.name}" does not hold. ${this.#describeNodes()}`);
+      this.#fail(property, `"${property.name}" does not hold${this.#describeNodes()}`);
   }
 
   #refuseChanges(property: ProtocolProperty, run: () => void): void {
@@ -539,15 +540,18 @@ export class PropertyMonitor {
   #describeUnmet(goal: ProtocolProperty, waitedMs: number): string {
     const hasHeld = (this.#lastTrue.get(goal) ?? 0) >= this.#calmSince;
     const period = `in the ${formatSeconds(waitedMs, 1)} after the faults and requests had ended${describeAway(this.#away)}`;
-    return `"${goal.name}" ${hasHeld ? 'did not stay true' : 'never happened'} ${period}. ${this.#describeNodes()}`;
+    return `"${goal.name}" ${hasHeld ? 'did not stay true' : 'never happened'} ${period}${this.#describeNodes()}`;
   }
 
+  /** A further sentence; empty if every node runs, and can have only one state. */
   #describeNodes(): string {
+    const hasStates = this.protocol.roles.some(({ node }) => listStates(node.root).length > 2);
+    if (!hasStates && this.down.size === 0) return '';
     const states = [...this.#nodes].map(
       ([id, { snapshot }]) =>
         `${id} ${stateText(snapshot.value) || 'running'}${this.down.has(id) ? ' (down)' : ''}`,
     );
-    return `The states are: ${states.sort().join(', ')}`;
+    return `. The states are: ${states.sort().join(', ')}`;
   }
 }
 

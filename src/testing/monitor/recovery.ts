@@ -1,4 +1,5 @@
 import type { Prng } from '../../util/prng.ts';
+import { type Injection, losesMessages } from '../faults/grammar.ts';
 import { listOutages, mayReturn, Outage } from '../faults/outage.ts';
 import type { FaultScheduler } from '../faults/scheduler.ts';
 import { type CalmCluster, CalmLoad, type Script } from '../workloads/calm-load.ts';
@@ -9,6 +10,7 @@ import {
   findWaiver,
   NOTHING_TO_TOLERATE,
   outsideAssumption,
+  owesEveryReply,
   type ProgressRule,
   RECOVERY_RULE,
   type Stall,
@@ -16,6 +18,7 @@ import {
   type Waiting,
 } from '../workloads/progress.ts';
 import type { Recorder } from '../workloads/recorder.ts';
+import { isReader } from '../workloads/routing.ts';
 import { excuseStopped, isLiveness } from '../workloads/user-protocol.ts';
 import { held, type Judgement, unjudged } from '../workloads/verdict.ts';
 import { type Headline, hasFinalReads, type Settings } from '../workloads/workload.ts';
@@ -33,7 +36,7 @@ const MIN_CLIENTS = 3;
 /** What `Recovery` needs of a run of `sim` or `test` whose faults have ended. */
 export type RecoveringRun = Pick<
   CalmCluster,
-  'workload' | 'limitMs' | 'mayIgnoreRequests' | 'mayLeaveOut' | 'nowMs'
+  'workload' | 'limitMs' | 'activity' | 'mayIgnoreRequests' | 'mayLeaveOut' | 'nowMs'
 > & {
   readonly clients: ClientDriver;
   /** Absent if the nodes are not those of a user's protocol. */
@@ -47,6 +50,7 @@ export type RecoveringRun = Pick<
   readonly stopped: readonly string[];
   readonly settings: Settings | undefined;
   readonly faults: FaultScheduler;
+  readonly nemesis: readonly Injection[];
   readonly prng: Prng;
   /** Whether the load may go on after the faults. */
   readonly resumesLoad: boolean;
@@ -96,6 +100,11 @@ export class Recovery {
     return [...this.#judgements.values(), ...this.#waivers];
   }
 
+  /** The servers that are down or cut off for good. */
+  get away(): string[] {
+    return this.#run.servers.filter((name) => this.#away.includes(name));
+  }
+
   /** Call it for each client chart that starts. */
   addClient(name: string): void {
     this.#outage?.addClient(name);
@@ -103,17 +112,21 @@ export class Recovery {
 
   /**
    * An outage right after the faults finds a node that cannot catch up without the others. But its requests could also
-   * hide a missing repair, so half of the runs have it at their end.
+   * hide a missing repair, so half of the runs have it at their end. With final reads, the early one has no load, and
+   * comes in addition to the late one.
    */
   *play(): Waiting<void> {
     const run = this.#run;
     const { workload, monitor } = run;
+    const onlyReads = hasFinalReads(workload);
     const mayBeFirst =
-      this.#isDue(TOLERANCE_RULE) && mayReturn(monitor!.protocol) && !hasFinalReads(workload);
+      this.#isDue(TOLERANCE_RULE) &&
+      mayReturn(monitor!.protocol) &&
+      (!onlyReads || run.faults.bands.length > 0);
     const early = mayBeFirst && run.prng.chance(0.5) ? this.#drawOutage() : undefined;
     if (early !== undefined) yield* this.#playOutage(early, false);
     if (!this.#hasStalled) yield* this.#recover();
-    if (this.#hasStalled || early !== undefined || !this.#isDue(TOLERANCE_RULE)) return;
+    if (this.#hasStalled || (early !== undefined && !onlyReads) || !this.#isDue(TOLERANCE_RULE)) return;
     const late = this.#drawOutage();
     if (late !== undefined) yield* this.#playOutage(late, true);
     else if (monitor!.protocol.assuming)
@@ -157,7 +170,7 @@ export class Recovery {
     yield* run.settle(calmMs);
     // Outside the assumption, the nodes need not converge.
     const isExcused = monitor?.hasLeft === true && hasFinalReads(workload);
-    const hasRead = isExcused || (yield* run.readFinally(this.#listServers(), this.#recorder));
+    const hasRead = isExcused || (yield* run.readFinally(this.#listReaders(), this.#recorder));
     if (hasFinalReads(workload)) {
       // The checker takes no write after the final reads.
       this.messages = run.countMessages();
@@ -198,7 +211,11 @@ export class Recovery {
     this.#outage = new Outage(run.faults, monitor.protocol, run.nodes, leaving, { prng: run.prng, isFinal });
     yield* run.drain();
     if (run.workload.script !== undefined) this.#judgements.set(TOLERANCE_RULE, yield* this.#judgeGoals());
-    else yield* this.#judge(TOLERANCE_RULE);
+    else if (isFinal || !hasFinalReads(run.workload)) yield* this.#judge(TOLERANCE_RULE);
+    else {
+      const stall = yield* this.#createLoad().prepare();
+      if (stall !== null) this.#stall(stall);
+    }
     if (hasFinalReads(run.workload) && !this.#hasStalled && !monitor.hasLeft)
       yield* this.#requireConvergence();
     if (isFinal || this.#hasStalled || monitor.violation !== null) return;
@@ -218,7 +235,7 @@ export class Recovery {
   /** The remaining nodes get as long as the whole cluster has got, but most need far less. */
   *#requireConvergence(): Waiting<void> {
     const run = this.#run;
-    const servers = this.#listServers();
+    const servers = this.#listReaders();
     const beganMs = run.nowMs();
     let violation: Headline | undefined;
     for (const isLast of [false, true]) {
@@ -254,6 +271,18 @@ export class Recovery {
     return this.#run.servers.filter((name) => !this.#away.includes(name));
   }
 
+  #listReaders(): string[] {
+    const { workload, clients } = this.#run;
+    return this.#listServers().filter((name) => isReader(workload, clients.drawn, name));
+  }
+
+  /** A test cluster has no load, and its test may have lost any message. */
+  get #owesEveryReply(): boolean {
+    const { monitor, resumesLoad, nemesis } = this.#run;
+    if (monitor === undefined || !resumesLoad || this.#away.length > 0) return false;
+    return owesEveryReply(monitor.protocol) && !nemesis.some(losesMessages);
+  }
+
   #createLoad(): CalmLoad {
     const run = this.#run;
     const recorder = this.#recorder;
@@ -265,6 +294,7 @@ export class Recovery {
       servers,
       away: this.#away,
       hadFaults: run.faults.bands.length > 0 || this.#away.length > 0,
+      owesEveryReply: this.#owesEveryReply,
       bursts: { ...BURSTS, clients: Math.max(MIN_CLIENTS, servers.length) },
       clientKind: monitor === undefined ? 'program' : clientKind,
       isOver: () => run.isAbandoned() || monitor?.hasLeft === true,
@@ -273,6 +303,7 @@ export class Recovery {
       drawCall: (client) => clients.drawn.next(client),
       begin: (client, call) => clients.begin(client, call, recorder),
       listOpen: () => clients.listOpen(),
+      listUnanswered: () => clients.listUnanswered(),
       listAwaited: (client) => [...(clients.charts.get(client)?.awaited ?? [])],
       giveUp: () => clients.giveUp(),
       history: () => recorder.events,

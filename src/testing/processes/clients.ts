@@ -38,8 +38,8 @@ export type ProcessClient = {
   /** The node that has served the latest call, if the client chooses its nodes itself. */
   readonly server?: string | undefined;
   readonly chart?: ChartClient;
-  /** Whether a reply has arrived after its timeout. */
-  readonly hasLateReply?: boolean;
+  /** The ids of the requests whose replies have arrived after their timeouts. */
+  readonly lateReplies?: ReadonlySet<number>;
 };
 
 type Waiting = { readonly msgId: number; readonly type: string; readonly resolve: (reply: Reply) => void };
@@ -50,7 +50,7 @@ type Waiting = { readonly msgId: number; readonly type: string; readonly resolve
  */
 export class Client implements ProcessClient {
   readonly id: string;
-  hasLateReply = false;
+  readonly lateReplies = new Set<number>();
   readonly #network: ClientNetwork;
   readonly #options: ClientOptions;
   /** One timer for all requests, restarted for each: cheaper than a new timer for each. */
@@ -97,7 +97,7 @@ export class Client implements ProcessClient {
       return;
     }
     if (body.in_reply_to !== undefined && this.#late.delete(body.in_reply_to)) {
-      this.hasLateReply = true;
+      this.lateReplies.add(body.in_reply_to);
       return;
     }
     const text = truncated(JSON.stringify({ dest: this.id, body }));
@@ -172,8 +172,9 @@ export class ProcessClients extends ClientDriver {
     return (call) => new Promise((resolve) => this.perform(label, -1, call, resolve, recorder));
   }
 
-  hasLateReply(name: string): boolean {
-    return this.#connections.get(name)?.hasLateReply === true;
+  hasLateReply(name: string, msgId?: number): boolean {
+    const ids = this.#connections.get(name)?.lateReplies ?? new Set();
+    return msgId === undefined ? ids.size > 0 : ids.has(msgId);
   }
 
   /** Ends all open calls without a reply, and resolves when the history has them. */

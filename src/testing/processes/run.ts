@@ -397,7 +397,7 @@ export class ProcessRun {
   /** Checks that the cluster makes progress when the faults have ended. */
   async #recover(clients: ProcessClients): Promise<void> {
     if (this.#abandoned.aborted) return;
-    const { workload, settings, rate, recoveryTimeoutMs, servers } = this.options;
+    const { workload, settings, rate, recoveryTimeoutMs, servers, nemesis } = this.options;
     const monitor = this.#monitor;
     const nodes = this.#faulty!.memberNames;
     this.#recovery = new Recovery({
@@ -409,6 +409,7 @@ export class ProcessRun {
       stopped: [...(this.#failures?.stopped ?? [])],
       settings,
       faults: this.#faults!,
+      nemesis,
       prng: this.#prng.fork(),
       limitMs: recoveryTimeoutMs,
       resumesLoad: rate > 0,
@@ -436,11 +437,13 @@ export class ProcessRun {
   }
 
   /** A stall does not count if the run had left its assumption, which only the queued steps may show. */
-  #noteStall({ nodes, problem, cause }: Stall): void {
+  #noteStall({ nodes, problem, cause, ifIgnored }: Stall): void {
     if (this.#abandoned.aborted) return;
     const monitor = this.#monitor;
     const kind = cause.kind === 'unsupported' ? 'workload' : 'progress';
-    const note = () => this.#note(kind, nodes.join(' '), problem);
+    // The harness cannot see whether a process has ignored a request.
+    const text = ifIgnored ? `${problem}. ${ifIgnored}` : problem;
+    const note = () => this.#note(kind, nodes.join(' '), text);
     if (monitor?.protocol.assuming) monitor.inOrder(() => monitor.hasLeft || note());
     else note();
   }
@@ -491,9 +494,9 @@ export class ProcessRun {
     clients: ProcessClients,
     recorder: Recorder,
   ): Promise<boolean> {
-    const { recoveryTimeoutMs: limitMs, workload, nodes } = this.options;
+    const { recoveryTimeoutMs: limitMs, workload } = this.options;
     const monitor = this.#monitor;
-    const away = monitor ? (this.options.servers ?? nodes).filter((name) => !members.includes(name)) : [];
+    const away = monitor ? this.#recovery!.away : [];
     const options: RecoveryOptions = {
       workload: workload.name,
       clients: clients.drawn,

@@ -48,7 +48,10 @@ export function findFailedMs({ workload, schedule }: SimulatedRun<object>, resul
 /** The invocation of the request that never got its reply, if that is the failure. */
 export function findForgotten({ cause, history }: RunResult): HistoryEvent | undefined {
   if (cause?.kind !== 'missing-reply') return undefined;
-  return history.findLast(({ type, client }) => type === 'invoke' && client === cause.call.client);
+  const { client: waiting, beganMs = Number.POSITIVE_INFINITY } = cause.call;
+  return history.findLast(
+    ({ type, client, timeMs }) => type === 'invoke' && client === waiting && timeMs <= beganMs,
+  );
 }
 
 /** The violated rule and how it was violated, with the nodes, the steps and the operations involved. */

@@ -22,6 +22,8 @@ export type ReplaySetup = {
   readonly rules: Rules;
   /** Whether the usual end of a run follows the script: the faults end, and the cluster must recover. */
   readonly recovers: boolean;
+  /** Whether the final reads leave out the keys that no request has written. */
+  readonly readsOnlyWritten?: boolean;
 };
 
 type Held = Transit & Delivery & { readonly origin: number; state: 'in flight' | 'received' | 'lost' };
@@ -58,6 +60,10 @@ export class Replay extends RecordedRun {
     this.#setup = setup;
     this.#script = script;
     for (const label of original.clients.labels) this.clients.addressOf(label);
+    const isWritten = (key: unknown) =>
+      this.clients.recorder.events.some((one) => one.key === key && !one.f.endsWith('read'));
+    if (setup.readsOnlyWritten)
+      this.clients.needsFinalCall = ({ operation: { key } }) => key === undefined || isWritten(key);
     this.network.intercept = (transit, delivery) => {
       const origin = this.#current.get(transit.src)?.id ?? this.#position - 0.5;
       const message: Held = Object.assign({ origin, state: 'in flight' as const }, transit, delivery);

@@ -58,6 +58,23 @@ export class Shrinker implements Search {
     if (!this.#setup.original.isComplete || !this.#reproduce()) return;
     new Minimizer(this).run();
     if (this.#setup.recovers && this.#adoptBursts()) new Minimizer(this).run();
+    if (this.#setup.recovers) this.#dropUnwrittenKeys();
+  }
+
+  /** Fewer final reads change the timing of what follows, so this comes last, and must keep the failure. */
+  #dropUnwrittenKeys(): void {
+    const { script } = this.best!;
+    const setup = { ...this.#setup, readsOnlyWritten: true };
+    const run = new Replay(setup, script);
+    const result = run.run();
+    if (this.#failsAlike(run, result)) this.best = { run, result, setup, script };
+  }
+
+  #failsAlike(run: Replay, result: RunResult): boolean {
+    if (!run.isComplete || kindOfFailure(result) !== kindOfFailure(this.#result)) return false;
+    if (this.#needsOwnMiss && !hasOwnMiss(run, result)) return false;
+    // The checker of a history also rejects a correct protocol once its "assuming" is false.
+    return !run.hasLeftAssumption || (this.best?.run ?? this.#setup.original).hasLeftAssumption;
   }
 
   /**
@@ -86,10 +103,7 @@ export class Shrinker implements Search {
     this.replays += 1;
     this.#work += run.eventCount + WORK_PER_NODE * run.options.nodes;
     this.#onProgress(this);
-    if (!run.isComplete || kindOfFailure(result) !== kindOfFailure(this.#result)) return false;
-    if (this.#needsOwnMiss && !hasOwnMiss(run, result)) return false;
-    // The checker of a history also rejects a correct protocol once its "assuming" is false.
-    if (run.hasLeftAssumption && !(this.best?.run ?? this.#setup.original).hasLeftAssumption) return false;
+    if (!this.#failsAlike(run, result)) return false;
     // The script of the new run lacks the entries that were skipped, and has the steps that the rules have required.
     const taken = toScript(run, underFaults(run.log));
     if (this.best !== null && sizeOf(taken) >= sizeOf(this.script) + Number(mayBeAsLong)) return false;
@@ -111,7 +125,8 @@ export class Shrinker implements Search {
     // Elsewhere, a message that is never delivered is just slow.
     const needsLosses = rules.isOrdered || Number.isFinite(rules.maxDelayMs);
     const attempt = (events: readonly LogEvent[]) => this.attempt(toScript(original, events, needsLosses));
-    if (attempt(evident) || (evident.length < log.length && attempt(log))) return true;
+    const isHang = this.#result.cause?.kind === 'missing-reply';
+    if (!isHang && (attempt(evident) || (evident.length < log.length && attempt(log)))) return true;
     this.#setup = { ...this.#setup, recovers: true };
     const script = toScript(original, underFaults(original.log), true);
     return this.attempt(script.filter(({ type }) => type === 'start')) || this.attempt(script);

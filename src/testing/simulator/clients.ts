@@ -50,14 +50,16 @@ export class Clients extends ClientDriver {
   readonly timeouts = new Map<string, () => void>();
   /** The number of clients that `single` and `burst` have added. */
   singles = 0;
+  /** `finish` leaves out the final calls for which this is false. */
+  needsFinalCall: (call: Call) => boolean = () => true;
   readonly #schedule: Schedule;
   readonly #prng: Prng;
   readonly #network: Network;
   readonly #options: ClientsOptions;
   /** The latest request of each client: how often it was sent, and how many copies and replies were lost. */
   readonly #requests = new Map<string, { readonly msgId: number; sent: number; lost: number }>();
-  /** The clients that have got a reply after its timeout. */
-  readonly #late = new Set<string>();
+  /** For each client, the ids of the requests whose replies have come after their timeouts. */
+  readonly #late = new Map<string, Set<unknown>>();
 
   constructor(schedule: Schedule, prng: Prng, network: Network, options: ClientsOptions) {
     const { workload, count, nodes, keys, maelstrom } = options;
@@ -100,8 +102,9 @@ export class Clients extends ClientDriver {
     }
   }
 
-  hasLateReply(name: string): boolean {
-    return this.#late.has(name);
+  hasLateReply(name: string, msgId?: number): boolean {
+    const ids = this.#late.get(name);
+    return ids !== undefined && (msgId === undefined || ids.has(msgId));
   }
 
   /** Whether the workload has plain reads and writes, for `single`. */
@@ -134,9 +137,10 @@ export class Clients extends ClientDriver {
   finish(node: string, done: () => void, recorder = this.recorder): () => void {
     const calls = this.drawn.finalCalls(node)[Symbol.iterator]();
     let isStopped = false;
-    const next = (call: Call | undefined) => {
+    const next = (call: Call | undefined): void => {
       if (call === undefined) return done();
       if (isStopped) return;
+      if (!this.needsFinalCall(call)) return next(calls.next().value);
       const onOutcome = (outcome: CallOutcome) => {
         if (hasDefiniteResult(outcome)) next(calls.next().value);
         else if (this.#options.maelstrom) this.#schedule.after(REPEAT_MS, () => next(call));
@@ -205,7 +209,7 @@ export class Clients extends ClientDriver {
     this.timeouts.set(name, giveUp);
     this.#network.attachClient(name, (reply) => {
       if (reply.in_reply_to === msgId && !isOver) end(this.#shrunk(reply));
-      else this.#late.add(name);
+      else this.#late.set(name, (this.#late.get(name) ?? new Set()).add(reply.in_reply_to));
     });
     const body = { ...this.#grown(call.request as NetworkBody), msg_id: msgId };
     const isRepeated = !maelstrom && session !== undefined && (f === 'read' || f === 'ryw_read');

@@ -6,6 +6,8 @@ import { operations } from '../histories/operations.ts';
 import { NO_TIMEOUT_MS } from './client-driver.ts';
 import { hasErrorCode, isUnsupported } from './maelstrom.ts';
 import { describeAway, outsideAssumption, type ProgressRule, type Stall, type Waiting } from './progress.ts';
+import { listReceivers } from './routing.ts';
+import { type ChartActivity, TimeLimit } from './time-limit.ts';
 import { held, type Judgement, limited, waived } from './verdict.ts';
 import type {
   Call,
@@ -20,7 +22,8 @@ import type {
 /**
  * The rule of progress, for `check`, `sim` and `test` (docs/protocol-reference.md#progress). The load goes on in bursts on
  * a calm network. In each pause, every open request gets its reply, unless one of them blocks. Each kind of operation is
- * served. After faults, a miss counts only if it happens again once the time to recover is over.
+ * served. After faults, a miss counts only if it happens again once the time to recover is over. But only a lost message
+ * or a crash excuses a missing reply, so a protocol that assumes neither owes every reply.
  */
 
 /** In each tick of a burst, an idle client begins an operation with a probability that is drawn from `shares`. */
@@ -44,8 +47,12 @@ export type CalmCluster = {
   /** The nodes that are down or cut off for good. */
   readonly away: readonly string[];
   readonly hadFaults: boolean;
-  /** The time for a reply, for serving a kind of operation, and for the recovery. */
+  /** Whether no fault can have lost a request or its reply, and no node is away. */
+  readonly owesEveryReply: boolean;
+  /** The least time for a reply, for serving a kind of operation, and for the recovery. */
   readonly limitMs: number;
+  /** If present, that time grows with the longest delay of the charts. */
+  readonly activity?: ChartActivity | undefined;
   readonly bursts: Bursts;
   readonly prng: Prng;
   /** `program`: the nodes are not those of a user's protocol, so an option takes the place of the declaration. */
@@ -63,6 +70,8 @@ export type CalmCluster = {
   /** Begins a call. `outcome` returns null until it has ended. */
   begin(client: number, call: Call): { readonly name: string; outcome(): CallOutcome | null };
   listOpen(): readonly OpenCall[];
+  /** The calls that clients without a chart have given up, and that have got no late reply either. */
+  listUnanswered(): readonly OpenCall[];
   /** The nodes that a client chart has asked for its latest operation since it last received a message. */
   listAwaited(client: string): readonly string[];
   /** Ends the open calls of clients without a chart, as a timeout does. */
@@ -98,7 +107,7 @@ const SECOND_TRY_FACTOR = 3;
 const MAX_BURSTS = 40;
 /** How many operations the clients draw to find one of a certain kind. */
 const MAX_DRAWS = 200;
-/** The delay before each further attempt to get a kind served. It doubles. */
+/** The delay before each further attempt to get a kind served. It doubles, and its maximum grows with the time limit. */
 const BACKOFF_MS = { first: 100, most: 1600 };
 /** After this time without a reply, the open requests are tested for whether one of them blocks. */
 const PATIENCE_MS = 1000;
@@ -110,14 +119,13 @@ const DOUBTS: { readonly [doubt in Doubt | 'rare kind']: string } = {
   'rare kind': 'the clients did not repeat a kind of operation that was refused',
 };
 
-const ADVICE = {
-  chart: `Either the nodes are stuck, or the client is: ${CLIENT_MUST_COMPLETE}`,
-  'chart that gives up':
-    'The client chart gave up, but a timeout is no reply. A busy node must keep the request, or reply with an error. If nodes may ignore requests, declare mayIgnoreRequests: true, or let the chart retry',
-  default:
-    'A busy node must keep the request, or reply with an error. If nodes may ignore requests, declare mayIgnoreRequests: true, or add a client chart that retries',
-  program:
-    'A busy node must keep the request, or reply with an error. If nodes may ignore requests, add --may-ignore-requests',
+const CHART_IS_STUCK = `Either the nodes are stuck, or the client is: ${CLIENT_MUST_COMPLETE}`;
+const CHART_GAVE_UP = 'The client chart gave up, but a timeout is no reply';
+const BUSY_NODE = 'A busy node must keep the request, or reply with an error. If nodes may ignore requests,';
+const IF_IGNORED = {
+  chart: `${BUSY_NODE} declare mayIgnoreRequests: true, or let the chart retry`,
+  default: `${BUSY_NODE} declare mayIgnoreRequests: true, or add a client chart that retries`,
+  program: `${BUSY_NODE} add --may-ignore-requests`,
 };
 
 /** Applies the rule to one run. */
@@ -132,6 +140,7 @@ export class CalmLoad {
   readonly #ofCharts = new Map<number, Begun>();
   /** The calls that have not blocked before their charts gave up. Asking the model is a search. */
   readonly #unblocked = new WeakSet<Begun>();
+  readonly #limit: TimeLimit;
   #doubt: keyof typeof DOUBTS | null = null;
   #hasGivenUpBlocked = false;
   /** The number of backoffs in this try. */
@@ -141,6 +150,7 @@ export class CalmLoad {
 
   constructor(cluster: CalmCluster) {
     this.#cluster = cluster;
+    this.#limit = new TimeLimit(cluster.nowMs, cluster.activity, cluster.limitMs);
   }
 
   /** @returns the judgement of the rule, followed by what the protocol does not claim */
@@ -154,7 +164,7 @@ export class CalmLoad {
     const [type] = types;
     if (type !== undefined && !cluster.mayLeaveOut) {
       const problem = `served no "${type}", but replied with the error 10, "not supported", which Maelstrom rejects`;
-      return { nodes: cluster.servers, problem, cause: { kind: 'unsupported', type } };
+      return { nodes: this.#listServers(type), problem, cause: { kind: 'unsupported', type } };
     }
     const doubt = this.#doubt && `progress was not fully checked, because ${DOUBTS[this.#doubt]}`;
     const waivers = [
@@ -177,15 +187,32 @@ export class CalmLoad {
 
   *#tryTwice(script: Script | undefined, bursts: number): Waiting<Stall | null> {
     const cluster = this.#cluster;
-    const recoveredMs = cluster.nowMs() + cluster.limitMs;
+    const beganMs = cluster.nowMs();
     if (cluster.hadFaults) yield* this.#giveUp();
-    const stall = yield* this.#try(script, bursts);
+    const stall = (yield* this.#awaitUnanswered()) ?? (yield* this.#try(script, bursts));
     // A client chart keeps its operation, which has had the time to recover.
-    const isFinal = stall?.cause.kind === 'missing-reply' && this.#isKeptByChart(stall.cause.call);
+    const isFinal =
+      stall?.cause.kind === 'missing-reply' &&
+      (cluster.owesEveryReply || this.#isKeptByChart(stall.cause.call));
     if (stall === null || isFinal || !cluster.hadFaults) return stall;
     yield* this.#giveUp();
-    yield { ms: Math.max(0, recoveredMs - cluster.nowMs()) };
+    yield* this.#limit.wait(cluster.isOver, cluster.nowMs() - beganMs);
     return yield* this.#try(script, SECOND_TRY_FACTOR * bursts);
+  }
+
+  /** Waits for the replies to the requests that clients have given up, if the cluster owes them. */
+  *#awaitUnanswered(): Waiting<Stall | null> {
+    const { owesEveryReply, listUnanswered, listOpen, isOver } = this.#cluster;
+    if (!owesEveryReply) return null;
+    for (let owed = listUnanswered(); owed.length > 0 && !isOver(); owed = listUnanswered()) {
+      const hasChanged = () => isOver() || listUnanswered().length !== owed.length;
+      yield { ms: PATIENCE_MS, isDone: hasChanged };
+      if (hasChanged()) continue;
+      if (this.#blocks([...owed, ...listOpen()])) break;
+      yield* this.#limit.wait(hasChanged, PATIENCE_MS);
+      if (!hasChanged()) return this.#blameSilence(owed[0]!);
+    }
+    return null;
   }
 
   *#try(script: Script | undefined, bursts: number): Waiting<Stall | null> {
@@ -203,7 +230,7 @@ export class CalmLoad {
     const cluster = this.#cluster;
     const client = cluster.reserveClient();
     for (const step of script(client)) {
-      const deadlineMs = cluster.nowMs() + cluster.limitMs;
+      const beganMs = cluster.nowMs();
       const first = step();
       if (first === null || cluster.isOver()) continue;
       if (first.changesNode) this.#position += 1;
@@ -212,8 +239,8 @@ export class CalmLoad {
       for (;;) {
         const stall = yield* this.#askInTurn(kind, () => [client, unsent.pop() ?? step()]);
         if (stall !== null) return stall;
-        if (!this.#isOwed(kind) || kind.refusals < cluster.servers.length || cluster.isOver()) break;
-        if (cluster.nowMs() >= deadlineMs) return this.#blameRefusals(kind);
+        if (!this.#isOwed(kind) || !this.#isRefusedByAll(kind) || cluster.isOver()) break;
+        if (this.#limit.hasPassed(beganMs)) return this.#blameRefusals(kind);
         yield this.#backOff();
       }
       // The step no longer applies.
@@ -225,7 +252,7 @@ export class CalmLoad {
   /** Runs so many bursts, and more while a kind is not served, or one of their requests that never blocks is open. */
   *#runBursts(least: number): Waiting<Stall | null> {
     const cluster = this.#cluster;
-    const deadlineMs = cluster.nowMs() + cluster.limitMs;
+    const beganMs = cluster.nowMs();
     for (let left = cluster.bursts.singles ?? 0; left > 0 && !cluster.isOver(); left -= 1) {
       this.#sendNext(this.#listIdle()[0] ?? cluster.reserveClient());
       const stall = yield* this.#pause();
@@ -234,7 +261,7 @@ export class CalmLoad {
     while (this.#listIdle().length < cluster.bursts.clients) cluster.reserveClient();
     // These requests have been open since the first look. Each of their replies renews the time limit.
     let waiting: readonly OpenCall[] | undefined;
-    let replyDeadlineMs = deadlineMs;
+    let repliedMs = beganMs;
     for (let count = 1, isFirstLook = true; count <= MAX_BURSTS && !cluster.isOver(); count += 1) {
       yield* this.#burst();
       let stall = yield* this.#pause();
@@ -247,16 +274,16 @@ export class CalmLoad {
       if (stall !== null) return stall;
       const open = this.#listOpen();
       const remaining = waiting?.filter((call) => open.some((one) => isSameCall(one, call))) ?? open;
-      if (remaining.length !== waiting?.length) replyDeadlineMs = cluster.nowMs() + cluster.limitMs;
+      if (remaining.length !== waiting?.length) repliedMs = cluster.nowMs();
       waiting = remaining;
-      const isLate = cluster.nowMs() >= deadlineMs;
+      const isLate = this.#limit.hasPassed(beganMs);
       // Asking the model is a search through the history, so the bursts in between go without.
       const isDue = (call: OpenCall) => !((isFirstLook || isLate) && this.#blocks([call]));
       const queued = this.#listQueued(waiting).find(isDue);
       const owed = [...this.#kinds.values()].filter((kind) => this.#isOwed(kind) && isDue(kind.latest!));
       if (queued === undefined && owed.length === 0) return null;
-      const refused = owed.find(({ refusals }) => refusals >= cluster.servers.length);
-      if (queued !== undefined && cluster.nowMs() >= replyDeadlineMs) return this.#blameSilence(queued);
+      const refused = owed.find((kind) => this.#isRefusedByAll(kind));
+      if (queued !== undefined && this.#limit.hasPassed(repliedMs)) return this.#blameSilence(queued);
       if (isLate && refused !== undefined) return this.#blameRefusals(refused);
       isFirstLook = false;
     }
@@ -266,7 +293,8 @@ export class CalmLoad {
 
   /** A node may refuse a request because it is busy, or not in charge. So each server gets one of this kind alone. */
   *#askInTurn(kind: Kind, draw: () => [client: number, call: UnaddressedCall | null]): Waiting<Stall | null> {
-    const { servers, isOver } = this.#cluster;
+    const { isOver } = this.#cluster;
+    const servers = this.#listServers(kind.type);
     for (let turn = 0; turn < servers.length && this.#isOwed(kind) && !isOver(); turn += 1) {
       const [client, call] = draw();
       if (call === null) break;
@@ -330,7 +358,7 @@ export class CalmLoad {
       yield { ms: patienceMs, isDone: hasChanged };
       if (hasChanged()) continue;
       if (this.#blocks(open) || this.#mayWaitForAbandoned()) break;
-      yield { ms: limitMs - patienceMs, isDone: hasChanged };
+      yield* this.#limit.wait(hasChanged, patienceMs);
       if (!hasChanged()) return this.#blameSilence(open[0]!);
     }
     this.#countOutcomes();
@@ -346,12 +374,23 @@ export class CalmLoad {
   }
 
   #backOff() {
-    return { ms: Math.min(BACKOFF_MS.first * 2 ** this.#backoffs++, BACKOFF_MS.most) };
+    const mostMs = BACKOFF_MS.most * (this.#limit.ms / this.#cluster.limitMs);
+    return { ms: Math.min(BACKOFF_MS.first * 2 ** this.#backoffs++, mostMs) };
+  }
+
+  /** The running nodes that get the requests of this type. */
+  #listServers(type: string): readonly string[] {
+    const { workload, servers, away } = this.#cluster;
+    return listReceivers(workload, type, servers, away);
+  }
+
+  #isRefusedByAll({ type, refusals }: Kind): boolean {
+    return refusals >= this.#listServers(type).length;
   }
 
   #sendNext(client: number): void {
-    const { servers, drawCall } = this.#cluster;
-    const call = drawCall(client);
+    const call = this.#cluster.drawCall(client);
+    const servers = this.#listServers(call.request.type);
     const node = servers.includes(call.node) ? call.node : servers[client % servers.length]!;
     this.#send(client, { ...call, node }, this.#kinds.get(nameKind(call)) ?? this.#addKind(call));
   }
@@ -378,7 +417,11 @@ export class CalmLoad {
       const outcome = call.outcome();
       if (outcome === null) continue;
       this.#calls.delete(call);
-      const isRefusal = outcome.type === 'fail' && !isUnsupported(outcome);
+      // The code 11 means "not now", so it says nothing about the request.
+      const isRefusal =
+        outcome.type === 'fail' &&
+        !isUnsupported(outcome) &&
+        !hasErrorCode(outcome, ERROR.temporarilyUnavailable);
       if (hasDefiniteResult(outcome) || (isRefusal && this.#cluster.workload.refusalsServe))
         kind.isServed = true;
       kind.hasError10 ||= isUnsupported(outcome);
@@ -456,27 +499,28 @@ export class CalmLoad {
   }
 
   /** A kind that the cluster has served before is not left out, and one server may lack what another one has. */
-  #isLeftOut({ type, isServed, hasError10, refusals }: Kind): boolean {
-    if (isServed || !hasError10 || refusals < this.#cluster.servers.length) return false;
-    return !this.#cluster.history().some((one) => one.f === type && hasDefiniteResult(one));
+  #isLeftOut(kind: Kind): boolean {
+    if (kind.isServed || !kind.hasError10 || !this.#isRefusedByAll(kind)) return false;
+    return !this.#cluster.history().some((one) => one.f === kind.type && hasDefiniteResult(one));
   }
 
   #blameRefusals({ name, type }: Kind): Stall {
-    const { servers, limitMs, away } = this.#cluster;
-    const problem = `served no ${name} within ${limitMs / 1000} s after the last fault${describeAway(away)}`;
-    return { nodes: servers, problem, cause: { kind: 'unserved', type } };
+    const problem = `served no ${name} ${this.#limit.text} after the last fault${describeAway(this.#cluster.away)}`;
+    return { nodes: this.#listServers(type), problem, cause: { kind: 'unserved', type } };
   }
 
   #blameSilence(call: OpenCall): Stall {
-    const { limitMs, away, clientKind } = this.#cluster;
+    const { away, clientKind } = this.#cluster;
     const { client, node, request } = call;
-    const isKept = this.#isKeptByChart(call);
-    const advice = ADVICE[clientKind === 'chart' && !isKept ? 'chart that gives up' : clientKind];
-    const when = `within ${limitMs / 1000} s on a calm network${describeAway(away)}. ${advice}`;
+    const when = `${this.#limit.text} on a calm network${describeAway(away)}`;
     const cause = { kind: 'missing-reply', call } as const;
-    return isKept
-      ? { nodes: [client], problem: `did not complete its "${request.type}" ${when}`, cause }
-      : { nodes: [node], problem: `never replied to the "${request.type}" of ${client} ${when}`, cause };
+    if (this.#isKeptByChart(call)) {
+      const problem = `did not complete its "${request.type}" ${when}. ${CHART_IS_STUCK}`;
+      return { nodes: [client], problem, cause };
+    }
+    const remark = clientKind === 'chart' ? `. ${CHART_GAVE_UP}` : '';
+    const problem = `never replied to the "${request.type}" of ${client} ${when}${remark}`;
+    return { nodes: [node], problem, cause, ifIgnored: IF_IGNORED[clientKind] };
   }
 
   /** A request whose client has given up may still block at the head of a node's queue. */

@@ -47,6 +47,10 @@ export abstract class ClientDriver {
   readonly #busy = new Map<string, OpenCall>();
   /** The calls that have outlasted their timeouts, because a request can block. */
   readonly #kept = new WeakSet<OpenCall>();
+  /** The number of calls of each client, which is the `msg_id` of its latest one if it follows Maelstrom. */
+  readonly #callCounts = new Map<string, number>();
+  /** The calls that clients without a chart have given up. */
+  #givenUp: { readonly call: OpenCall; readonly msgId: number }[] = [];
   #patience: { readonly timeoutMs: number; canBlock(calls: readonly OpenCall[]): boolean } | null = null;
   #nextProcess = 0;
   #nextClient: number;
@@ -58,8 +62,8 @@ export abstract class ClientDriver {
     this.recorder = options.recorder;
   }
 
-  /** Whether a client has got a reply after its timeout. */
-  abstract hasLateReply(name: string): boolean;
+  /** Whether a client has got a reply after its timeout: to the request with this id, or else to any. */
+  abstract hasLateReply(name: string, msgId?: number): boolean;
   /** Ends the call of a client without a chart, as its timeout does. */
   protected abstract timeOut(name: string): void;
   protected abstract after(delayMs: number, run: () => void): void;
@@ -173,10 +177,15 @@ export abstract class ClientDriver {
     this.#processes.delete(label);
     this.onCall?.(label, { client, call });
     recorder.began(process, call, name);
-    this.#busy.set(label, { client: name, node: call.node, request: call.request });
+    const open = { client: name, node: call.node, request: call.request };
+    this.#busy.set(label, open);
     const beganMs = nowMs();
+    const msgId = (this.#callCounts.get(name) ?? 0) + 1;
+    this.#callCounts.set(name, msgId);
     const onReply: OnReply = (reply, node) => {
       this.#busy.delete(label);
+      if (reply === 'no reply' && this.charts.size === 0)
+        this.#givenUp.push({ call: { ...open, beganMs }, msgId });
       const outcome = this.drawn.ended(client, call, reply);
       if (node !== call.node) recorder.redirect(process, node);
       recorder.ended(process, { ...call, node }, outcome, nowMs() - beganMs);
@@ -205,6 +214,12 @@ export abstract class ClientDriver {
   listOpen(): OpenCall[] {
     if (this.charts.size === 0) return [...this.#busy.values()];
     return [...this.charts].flatMap(([client, { open }]) => (open ? { client, ...open } : []));
+  }
+
+  /** The calls that clients without a chart have given up, and that have got no late reply either. */
+  listUnanswered(): OpenCall[] {
+    this.#givenUp = this.#givenUp.filter(({ call, msgId }) => !this.hasLateReply(call.client, msgId));
+    return this.#givenUp.map(({ call }) => call);
   }
 
   /** The numbers of the clients that wait for no outcome. */

@@ -2,6 +2,7 @@ import { counted, formatMs, formatNumber } from '../../util/format.ts';
 import { percentilesOf } from '../../util/percentiles.ts';
 import { checkSet } from '../histories/index.ts';
 import {
+  hasReadFinally,
   MAELSTROM_RULES,
   messagesPerOperation,
   toUpdateOperations,
@@ -9,7 +10,7 @@ import {
   verdictOf,
 } from './maelstrom.ts';
 import { listRule } from './replies.ts';
-import type { ProtocolWorkload } from './workload.ts';
+import type { Figure, ProtocolWorkload } from './workload.ts';
 
 /** Maelstrom's `g-set`. */
 export const gSet: ProtocolWorkload = {
@@ -58,6 +59,15 @@ export function setWorkload(
           ? ''
           : `, half of them within ${formatMs(latency.p50)} and all within ${formatMs(latency.max)}`;
       const cost = perOperation === undefined ? '' : `; ${perOperation.toFixed(1)} messages per operation`;
+      // Without the final reads, an element that is missing may still arrive.
+      const measured: Figure[] = [
+        ['  lost', formatNumber(lost.length)],
+        ['  stale in some read', formatNumber(stale)],
+        ['median stable latency', latency === null ? '-' : formatMs(latency.p50)],
+        ...(['p95', 'p99', 'max'] as const).flatMap((name) =>
+          latency === null ? [] : [[`  ${name}`, formatMs(latency[name])] as const],
+        ),
+      ];
       return {
         ...verdictOf(result, {
           ok: `${counted(stableLatenciesMs.length, noun)} reached every node${speed}${cost}`,
@@ -66,12 +76,7 @@ export function setWorkload(
         }),
         figures: [
           [`${noun}s of clients`, formatNumber(attempted)],
-          ['  lost', formatNumber(lost.length)],
-          ['  stale in some read', formatNumber(stale)],
-          ['median stable latency', latency === null ? '-' : formatMs(latency.p50)],
-          ...(['p95', 'p99', 'max'] as const).flatMap((name) =>
-            latency === null ? [] : [[`  ${name}`, formatMs(latency[name])] as const],
-          ),
+          ...(lost.length > 0 || hasReadFinally(history) ? measured : []),
         ],
         messagesPerOperation: perOperation,
       };

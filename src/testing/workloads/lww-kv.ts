@@ -13,7 +13,7 @@ import {
   wrongEndsIn,
 } from '../histories/index.ts';
 import { canonicalJson } from '../histories/json.ts';
-import { errorOutcome, requireUniqueWrites } from './maelstrom.ts';
+import { errorOutcome, hasReadFinally, requireUniqueWrites } from './maelstrom.ts';
 import { anything, type FieldRule, index, type ReplyBody, type ReplyShapes, type Shape } from './replies.ts';
 import {
   type Call,
@@ -387,7 +387,7 @@ function survivalVerdict(
       ...(showsLosses ? lossesIn(history, circumstances) : []),
       ...(isIllegal ? wrongEndsIn(history, mode) : []),
     ],
-    figures: figuresOf(survival),
+    figures: hasReadFinally(history) ? figuresOf(survival) : [],
     details: { survival },
   };
 }

@@ -131,6 +131,15 @@ export function requireUniqueWrites(writes: readonly (readonly [key: Json, value
   );
 }
 
+/** Whether a run has made its final reads, and each node has served them. Figures about its end need that. */
+export function hasReadFinally(history: readonly HistoryEvent[]): boolean {
+  const finals = history.filter(({ f }) => f === 'final_read');
+  const countReads = (type: HistoryEvent['type']) =>
+    new Set(finals.filter((one) => one.type === type).map(({ node, key }) => JSON.stringify([node, key])))
+      .size;
+  return finals.length > 0 && countReads('ok') >= countReads('invoke');
+}
+
 /** Maelstrom's `msgs-per-op` of servers: all messages of the run, divided by all operations that clients began. */
 export function messagesPerOperation(
   history: readonly HistoryEvent[],

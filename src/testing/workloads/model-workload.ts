@@ -365,7 +365,8 @@ class ChartModel implements SequentialModel<ModelState> {
       stateText(value),
       ...Object.entries(fields).map(([name, field]) => `${name}=${JSON.stringify(field)}`),
     ];
-    const text = `the state ${shortened(words.join(' ').trim(), LONGEST_STATE)}`;
+    const content = words.join(' ').trim();
+    const text = content && `the state ${shortened(content, LONGEST_STATE)}`;
     const state = this.#states.get(key) ?? { text, restore: this.#actor.checkpoint(), steps: new Map() };
     this.#states.set(key, state);
     return state;

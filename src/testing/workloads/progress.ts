@@ -10,8 +10,6 @@ export const RECOVERY_RULE = 'the cluster serves requests again';
 export const TOLERANCE_RULE = 'the service goes on while the tolerated nodes are away';
 export type ProgressRule = typeof RECOVERY_RULE | typeof TOLERANCE_RULE;
 
-/** The time for a reply, and the time to recover. `test` takes its limit from `--recovery-timeout`. */
-export const RECOVERY_MS = 30_000;
 /** How long `sim` and `test` repeat the final reads at a node that may refuse them for ever. */
 export const FINAL_READS_MS = 2000;
 
@@ -24,7 +22,14 @@ export type Stall = {
   readonly nodes: readonly string[];
   readonly problem: string;
   readonly cause: FailureCause;
+  /** A further sentence, which applies only if the node has ignored the request. */
+  readonly ifIgnored?: string;
 };
+
+/** Whether a protocol assumes that no message is lost and no node crashes, and claims a reply to every request. */
+export function owesEveryReply({ network, roles, mayIgnoreRequests }: ProtocolDefinition): boolean {
+  return !network.lossy && !mayIgnoreRequests && roles.every(({ failures }) => failures === 'none');
+}
 
 /** Why a protocol need not make progress while these nodes have crashed for good; null if it must. */
 export function findWaiver(
@@ -59,8 +64,9 @@ export const NOTHING_TO_TOLERATE = unjudged(
   '"tolerates" could not be checked, because the protocol has neither a workload nor a liveness property',
 );
 
-export function describeStall({ nodes, problem }: Stall): string {
-  return `${nodes.join(', ')} ${problem}`;
+/** @param isIgnored whether a node has ignored a message of the waiting client */
+export function describeStall({ nodes, problem, ifIgnored }: Stall, isIgnored = false): string {
+  return `${nodes.join(', ')} ${problem}${isIgnored && ifIgnored ? `. ${ifIgnored}` : ''}`;
 }
 
 /** The client whose request has got no reply, if that is the problem. */

@@ -64,11 +64,17 @@ export function isExcuse(
  * claimed. The last line of a pass counts the limits, waivers and gaps.
  * @param subject what was checked, such as `raft`
  * @param scope where the properties held, such as `in 200 runs`
+ * @param bounds what a search has covered, such as `with 2 timeouts and 1 crash`
  * @param gaps what no run has exercised, such as a transition
  */
 export function conclude(
   judgements: readonly Judgement[],
-  { subject, scope, gaps = [] }: { subject?: string; scope?: string; gaps?: readonly string[] } = {},
+  {
+    subject,
+    scope,
+    bounds,
+    gaps = [],
+  }: { subject?: string; scope?: string; bounds?: string; gaps?: readonly string[] } = {},
 ): Conclusion {
   const findingsOf = (status: 'held' | 'violated') =>
     judgements.flatMap((one) => (one.status === status && one.finding) || []);
@@ -100,8 +106,9 @@ export function conclude(
 
   // Only a search shows that a property holds. Findings and a scope belong to single runs.
   const isProof = limits.length + findings.length === 0 && scope === undefined;
+  const claim = isProof ? 'all properties hold' : `no violation ${scope ?? 'found'}`;
   const parts = [
-    isProof ? 'all properties hold' : `no violation ${scope ?? 'found'}`,
+    bounds === undefined ? claim : `${claim} ${bounds}`,
     // Such as the writes that last-writer-wins may lose.
     ...findings.filter(({ kind }) => kind === 'fair').map(({ text }) => text),
     ...(unchecked.length > 0 ? [`${counted(unchecked.length, 'item')} not checked`] : []),

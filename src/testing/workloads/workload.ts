@@ -63,8 +63,10 @@ export type Workload = {
   ): boolean | Doubt;
   /** Those of these calls that block in no state through which the model has passed, nor after another one of them. */
   listNonBlocking?(calls: readonly OpenCall[], history: readonly HistoryEvent[]): OpenCall[];
-  /** Any definite error counts as service, because no model says when an operation must succeed. */
+  /** Any definite error except 11 counts as service, because no model says when an operation must succeed. */
   readonly refusalsServe?: boolean;
+  /** For a protocol with several roles: the nodes whose charts have a transition for this type of request. */
+  readonly listHandlers?: (type: string) => readonly string[];
   /** What differs for users' charts and programs, if Actorum's own store offers more than the problem asks for. */
   readonly basic?: Partial<Pick<Workload, 'replies' | 'clients' | 'check'>>;
 };
@@ -149,7 +151,13 @@ export type Call = {
 export type UnaddressedCall = Omit<Call, 'node'>;
 
 /** An operation that has not ended. The client has this name on the network. */
-export type OpenCall = { readonly client: string; readonly node: string; readonly request: Request };
+export type OpenCall = {
+  readonly client: string;
+  readonly node: string;
+  readonly request: Request;
+  /** When it began, if its client has given it up, and may have made later calls. */
+  readonly beganMs?: number;
+};
 
 /**
  * Creates a call of a scenario. A repeated attempt writes new values. Null if the step no longer applies. With

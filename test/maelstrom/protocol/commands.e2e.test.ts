@@ -329,9 +329,7 @@ describe('the tutorial', () => {
   const page = readFileSync('docs/first-protocol.md', 'utf8');
   const blocks = [...page.matchAll(/^```\w+\n(.*?)^```/gms)].map(([, text = '']) => text);
   const [source = ''] = blocks;
-  const [success = '', counterexample = ''] = blocks.filter((text) =>
-    /^(election.mjs|Not checked):/.test(text),
-  );
+  const counterexample = blocks.find((text) => text.startsWith('election.mjs:'))!;
   const repaired = source.replace(
     '  durable: [],\n',
     String(blocks.find((text) => text.startsWith('  durable'))),
@@ -340,10 +338,17 @@ describe('the tutorial', () => {
   const fixed = save('fixed.mjs', repaired);
 
   it('prints what the page shows, and passes after the fix', async () => {
-    expect(await check(election)).toMatchObject(ending(0, success));
-    expect(await check(`${election} --crashes 1`)).toMatchObject(ending(1, counterexample));
+    const failed = await check(election);
+    expect(failed).toMatchObject(ending(1, counterexample));
+    expect(failed.stdout).toMatch(/^(.*: covered .*\n){2}0 timeouts and 1 crash: a violation/);
+    expect(await check(`${election} --nodes 3`)).toMatchObject(ending(0, 'crashes (add --crashes 1)'));
     expect(await sim(`${election} --seed 1 --test-count 100`)).toMatchObject(ending(1, 'at most one leader'));
-    expect(await check(`${fixed} --crashes 1`)).toMatchObject({ status: 0 });
+    expect(await check(fixed)).toMatchObject(ending(0, 'hold with any number of timeouts and 1 crash'));
+    expect(JSON.parse((await check(`${fixed} --json`)).stdout)).toMatchObject({
+      verdict: 'holds',
+      covered: [{ crashes: 1 }],
+      unfinished: [],
+    });
     expect(await runCommand(chartsCommand, [fixed], folder)).toMatchObject(ending(0, 'candidate'));
   });
 

@@ -257,8 +257,12 @@ describe('a server that ignores requests while it is busy', () => {
 });
 
 describe('after faults, a missing reply', () => {
-  /** The node ignores requests for this time after each restart. */
+  /** The node ignores requests for this time after each restart. Its timers are too short to extend the time limit. */
   const warmingUp = (delayMs: number) => {
+    const seconds = Array.from({ length: delayMs / 1000 }, (_, left) => [
+      `${left + 1} s left`,
+      { after: { 1000: left === 0 ? 'serving' : `${left} s left` } },
+    ]);
     const node = createMachine({
       context: ({ input }: { input: { stored: { starts?: number } } }) => ({
         starts: (input.stored.starts ?? 0) + 1,
@@ -270,8 +274,9 @@ describe('after faults, a missing reply', () => {
             guard: ({ context }: { context: { starts: number } }) => context.starts === 1,
             target: 'serving',
           },
-          after: { [delayMs]: 'serving' },
+          after: { 0: `${delayMs / 1000} s left` },
         },
+        ...Object.fromEntries(seconds),
         serving: { on: { print: { actions: reply({ type: 'print_ok' }) } } },
       },
     } as object);

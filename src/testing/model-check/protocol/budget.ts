@@ -11,8 +11,11 @@ const EDGES_PER_MOVE = 2000;
  * The time between two checks of the limits. Counting work is not enough, because a step of a real actor may be slow.
  */
 const POLL_INTERVAL_MS = 10;
+const POLLS_PER_CLOCK_READING = 64;
 /** The minimum work between two measurements of memory, each of which takes as long as a few new steps. */
 const MEMORY_INTERVAL = 32 * COSTS.newStep;
+
+export const MEMORY_IS_FULL = 'memory is nearly full';
 
 type BudgetOptions = { readonly maxStates: number; readonly batch: number; readonly edgesPerMove: number };
 
@@ -25,6 +28,7 @@ export class Budget {
   isEnforced = false;
   readonly #shouldStop: () => boolean;
   #polledAt = 0;
+  #polls = 0;
   #measuredAt = 0;
   #polledMs = monotonicMs();
 
@@ -41,11 +45,25 @@ export class Budget {
     const isLate = work === COSTS.newStep && monotonicMs() - this.#polledMs > POLL_INTERVAL_MS;
     if (!this.isEnforced || (this.spent < this.#polledAt + COSTS.poll && !isLate)) return;
     this.#polledAt = this.spent;
+    this.#enforce(this.spent >= this.#measuredAt + MEMORY_INTERVAL);
+  }
+
+  /**
+   * Checks the limits now and then during work that has no cost, such as combining known steps. One move can take minutes.
+   * @throws CutOff
+   */
+  poll(): void {
+    this.#polls += 1;
+    if (!this.isEnforced || this.#polls % POLLS_PER_CLOCK_READING !== 0) return;
+    if (monotonicMs() - this.#polledMs > POLL_INTERVAL_MS) this.#enforce(true);
+  }
+
+  #enforce(measuresMemory: boolean): void {
     const isDue = monotonicMs() - this.#polledMs > POLL_INTERVAL_MS;
     if (isDue) this.#polledMs = monotonicMs();
-    if (isDue && this.spent >= this.#measuredAt + MEMORY_INTERVAL) {
+    if (isDue && measuresMemory) {
       this.#measuredAt = this.spent;
-      if (isMemoryNearlyFull()) throw new CutOff('memory is nearly full');
+      if (isMemoryNearlyFull()) throw new CutOff(MEMORY_IS_FULL);
     }
     if (this.#shouldStop()) throw new CutOff('it has reached the time limit');
   }

@@ -3,7 +3,8 @@ import type { ClientCall, ProtocolDefinition } from '../../../maelstrom/protocol
 import { Prng } from '../../../util/prng.ts';
 import type { HistoryEvent } from '../../histories/history.ts';
 import type { Bursts, CalmCluster } from '../../workloads/calm-load.ts';
-import { RECOVERY_MS, type Waiting } from '../../workloads/progress.ts';
+import type { Waiting } from '../../workloads/progress.ts';
+import { RECOVERY_MS } from '../../workloads/time-limit.ts';
 import type { Call, CallOutcome, Clients, OpenCall, ProtocolWorkload } from '../../workloads/workload.ts';
 import type { FaultFreeRun } from './fault-free-run.ts';
 
@@ -16,6 +17,7 @@ export type CalmRunOptions = Load & {
   /** All nodes that get the workload's requests. */
   readonly servers: readonly string[];
   readonly hadFaults: boolean;
+  readonly owesEveryReply: boolean;
   isOfWorkload(call: OpenCall): boolean;
   toEvents(calls: readonly ClientCall[]): readonly HistoryEvent[];
   findMalformed(call: Omit<ClientCall, 'start' | 'end'>): string | null;
@@ -60,7 +62,9 @@ export function createCalmRun(run: FaultFreeRun, options: CalmRunOptions): CalmR
     hadFaults,
     servers: options.servers.filter((name) => !run.down.includes(name)),
     away: run.down,
+    owesEveryReply: options.owesEveryReply,
     limitMs: RECOVERY_MS,
+    activity: run,
     prng: new Prng(1),
     clientKind: protocol.client === null ? 'default' : 'chart',
     mayIgnoreRequests: protocol.mayIgnoreRequests,
@@ -77,6 +81,7 @@ export function createCalmRun(run: FaultFreeRun, options: CalmRunOptions): CalmR
       run
         .listOpen()
         .filter((one) => protocol.client !== null || names.includes(one.client) || options.isOfWorkload(one)),
+    listUnanswered: () => run.listUnanswered().filter((one) => options.isOfWorkload(one)),
     listAwaited: (client) => run.listAwaited(client),
     giveUp: () => run.giveUp(),
     history: () => options.toEvents(run.history.calls),

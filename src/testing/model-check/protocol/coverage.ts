@@ -47,6 +47,13 @@ export class SearchCoverage {
     for (const transition of taken) this.#simulated.add(transition);
   }
 
+  /** Adds the transitions that another check of the same charts has taken. */
+  addTransitionsOf(other: SearchCoverage): void {
+    for (const transition of other.#searched) this.#searched.add(transition);
+    for (const transition of other.#simulated) this.#simulated.add(transition);
+    for (const type of other.#firedEvents) this.#firedEvents.add(type);
+  }
+
   /** Whether a timer was running at a process that had no timeouts left. */
   get hasReachedTimeouts(): boolean {
     return this.#waiting.timeouts.size > 0;

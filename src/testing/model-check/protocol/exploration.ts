@@ -157,11 +157,11 @@ export class Exploration {
    * node has too many states.
    */
   #explore(): Counterexample | null {
-    const plain = new ProtocolSearch(this.model, false);
+    const plain = this.#createSearch(false);
     const shallow = this.#exploreBatch(plain);
     if (shallow !== null || plain.isComplete) return shallow ?? this.#checkRecovery(plain, true);
     try {
-      return this.#exploreAll(new ProtocolSearch(this.model, true));
+      return this.#exploreAll(this.#createSearch(true));
     } catch (error) {
       if (!(error instanceof ClosureTooLarge)) throw error;
       return this.#exploreAll(plain);
@@ -267,7 +267,7 @@ export class Exploration {
 
   /** Explores the histories in which a transient goal has not held yet. */
   #exploreUntil(goal: Goal): Counterexample | null {
-    const search = new ProtocolSearch(this.model, false);
+    const search = this.#createSearch(false);
     while (!search.isComplete) {
       for (const state of this.#advance(search)) {
         state.isOpen &&= !this.#holds(goal, anyCombination(state), state.shared.history);
@@ -372,6 +372,10 @@ export class Exploration {
     const dropped = findDroppedCopy(this.model, run);
     if (dropped !== null) throw new TooManyCopies(dropped);
     return { ...findMiss(run)!, run };
+  }
+
+  #createSearch(isDecoupled: boolean): ProtocolSearch {
+    return new ProtocolSearch(this.model, isDecoupled, () => this.#budget.poll());
   }
 
   #createGoal(property: ProtocolProperty): Goal {

@@ -44,6 +44,8 @@ export type Miss = {
   readonly inFlight: readonly InternedMessage[];
   /** The client whose latest request has got no reply, if that is the failure. */
   readonly waitingClient?: string | undefined;
+  /** Advice that applies only if a node has ignored a message of that client. */
+  readonly ifIgnored?: string | undefined;
 };
 
 /** `reply` is undefined while the client waits, and null once it has given up. */
@@ -154,6 +156,16 @@ export class FaultFreeRun {
     return this.#nowMs;
   }
 
+  /** The longest time for which the run has waited, or still waits, for a timer. */
+  get longestDelayMs(): number {
+    const waitsMs = this.#timers.flatMap((own) => Array.from(own.values(), (dueMs) => dueMs - this.#nowMs));
+    return Math.max(...[this.#longestDelayMs, ...waitsMs, 0].filter(Number.isFinite));
+  }
+
+  get stepCount(): number {
+    return this.#steps.length;
+  }
+
   /** Why a chart has failed in this run. */
   get error(): string | null {
     return this.#steps.at(-1)?.error ?? null;
@@ -207,6 +219,12 @@ export class FaultFreeRun {
 
   hasLateReply(client: string): boolean {
     return this.#late.has(client);
+  }
+
+  /** The calls that default clients have given up, and that have got no late reply either. */
+  listUnanswered(): OpenCall[] {
+    const givenUp = [...this.#calls.values()].filter(({ reply }) => reply === null);
+    return givenUp.map(({ open }) => open).filter(({ client }) => !this.#late.has(client));
   }
 
   listAwaited(client: string): readonly string[] {

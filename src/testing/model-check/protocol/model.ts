@@ -650,7 +650,8 @@ function idsOf(messages: readonly InternedMessage[]): string {
   return messages.map(({ id }) => id).join();
 }
 
-function isIgnored({ before, after, sent, timers, error }: Reaction): boolean {
+/** Whether a step has had no effect. */
+export function isIgnored({ before, after, sent, timers, error }: Reaction): boolean {
   return after === before && sent.length === 0 && timers.size === 0 && error === null;
 }
 

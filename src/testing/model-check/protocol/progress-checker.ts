@@ -8,6 +8,7 @@ import {
   describeStall,
   findWaitingClient,
   findWaiver,
+  owesEveryReply,
   type ProgressRule,
   RECOVERY_RULE,
   TOLERANCE_RULE,
@@ -190,7 +191,7 @@ export class ProgressChecker {
       const calm = checker.createCalmRun(
         run,
         this.#createLoad(hasModel && shared.history.calls.some(({ reply }) => reply === null)),
-        hadFaults,
+        { hadFaults, owesEveryReply: outage.length === 0 && this.#owesEveryReply },
       );
       const load = new CalmLoad(calm);
       const result = calm.execute(load.judge(this.rule));
@@ -214,7 +215,7 @@ export class ProgressChecker {
       return {
         property: this.rule,
         explanation: `${describeStall(result)}.`,
-        miss: { ...run.summarize(), waitingClient: findWaitingClient(result) },
+        miss: { ...run.summarize(), waitingClient: findWaitingClient(result), ifIgnored: result.ifIgnored },
       };
     }
     const [judgement = null, ...waivers] = result;
@@ -229,6 +230,10 @@ export class ProgressChecker {
       this.#listPassed(settling),
       outage,
     );
+  }
+
+  get #owesEveryReply(): boolean {
+    return owesEveryReply(this.#model.reactions.cluster.protocol) && !this.#model.limits.losses;
   }
 
   /** Whether a fault may lie on the way to a state. */
@@ -253,7 +258,8 @@ export class ProgressChecker {
   #awaitsReply(shared: Shared): boolean {
     const { client, mayIgnoreRequests } = this.#model.reactions.cluster.protocol;
     if (this.rule !== RECOVERY_RULE || client !== null || mayIgnoreRequests) return false;
-    return shared.history.calls.some(({ reply }) => reply === null) && !this.#hadFaults([], shared);
+    const isOpen = shared.history.calls.some(({ reply }) => reply === null);
+    return isOpen && (this.#owesEveryReply || !this.#hadFaults([], shared));
   }
 
   /** Whether a message in flight to this process is lost when a run without faults begins. */

@@ -6,12 +6,20 @@ import { inWords } from '../../../util/usage.ts';
 import { RECOVERY_RULE, TOLERANCE_RULE } from '../../workloads/progress.ts';
 import { describeUntaken } from '../../workloads/transition-coverage.ts';
 import { describeAssumptions, listRequestTypes } from '../../workloads/user-protocol.ts';
-import { type Conclusion, conclude, type Judgement, unjudged, violated } from '../../workloads/verdict.ts';
+import {
+  type Conclusion,
+  conclude,
+  type Judgement,
+  limited,
+  unjudged,
+  violated,
+} from '../../workloads/verdict.ts';
 import { toCheckVerdict } from '../result.ts';
 import type { CheckConclusion, ProtocolCheck } from './check.ts';
 import { type Counterexample, listTakenSteps, type ProtocolStep, toStep } from './counterexample.ts';
 import { findGrowth } from './growth.ts';
 import { findVacuous, judgeSearch, listSampled, listUnfired, listUnseen } from './judgements.ts';
+import { describeRound, type Round, type RoundsResult } from './rounds.ts';
 import { formatRun, type Heading } from './run-text.ts';
 
 /** The result of `check` for a protocol. `actorum check --json` prints it. */
@@ -64,7 +72,7 @@ export function summarize(check: ProtocolCheck, conclusion: CheckConclusion): Pr
     property: null,
     trace: [],
     assumptions: describeAssumptions(reactions.cluster.protocol, model.limits.losses),
-    bounds: describeBounds(check),
+    bounds: describeBounds(check, conclusion.type === 'holds'),
     ...(constraint && { reachedConstraint: constraint.wasReached || constraint.hasCutFaultFreeRun }),
   } as const;
   if (conclusion.type === 'holds') {
@@ -128,8 +136,41 @@ export function concludeCheck(check: ProtocolCheck, conclusion: CheckConclusion)
   return conclude(judge(check, conclusion), { gaps: conclusion.type === 'holds' ? listGaps(check) : [] });
 }
 
+/** The round with the most to say. A round with few timeouts may have served no request. */
+export function findDecisiveRound({ rounds }: RoundsResult): Round {
+  const passed = rounds.findLast(({ check, conclusion }) => concludeCheck(check, conclusion).valid === true);
+  return passed ?? rounds.at(-1)!;
+}
+
+/** The verdict of a check in rounds. A pass names the largest bounds that the rounds have covered. */
+export function concludeRounds(result: RoundsResult): Conclusion {
+  const { check, conclusion } = findDecisiveRound(result);
+  if (conclusion.type !== 'holds') return concludeCheck(check, conclusion);
+  const judgements = judge(check, conclusion);
+  const [first] = result.unfinished;
+  if (first !== undefined) {
+    const text = `the runs with ${describeRound(first)}, because that round did not end`;
+    judgements.push(limited('the search', 'bound', text));
+  }
+  const bounds = `with ${result.rounds.map((one) => describeRound(one.bounds)).join(', and with ')}`;
+  return conclude(judgements, { bounds, gaps: listGaps(check, true) });
+}
+
+/** The line that a round prints when it ends. */
+export function formatRound({ bounds, check, conclusion }: Round, seconds: number): string {
+  const size = `${counted(check.progress.states, 'state')}, ${seconds.toFixed(1)} s`;
+  const isViolation = conclusion.type === 'counterexample' || conclusion.type === 'nondeterminism';
+  const outcome = isViolation ? 'a violation' : 'covered';
+  return `${describeRound(bounds)}: ${conclusion.type === 'cut off' ? `stopped, because ${conclusion.reason}` : outcome} (${size})`;
+}
+
 /** The result for people. Its first line is the verdict. */
-export function formatResult(check: ProtocolCheck, conclusion: CheckConclusion, seconds: number): string {
+export function formatResult(
+  check: ProtocolCheck,
+  conclusion: CheckConclusion,
+  seconds: number,
+  { verdict }: Conclusion = concludeCheck(check, conclusion),
+): string {
   const {
     states,
     assumptions,
@@ -138,7 +179,7 @@ export function formatResult(check: ProtocolCheck, conclusion: CheckConclusion, 
     sampled = [],
     growing = [],
   } = summarize(check, conclusion);
-  const headline = concludeCheck(check, conclusion).verdict.text;
+  const headline = verdict.text;
   const cost = `(${seconds.toFixed(1)} s, ${formatNumber(check.progress.bytes / 1e6)} MB)`;
   const size = `${counted(states, 'state')} ${cost}`;
   const premises = `Assumptions: ${assumptions}.\nLimits: ${bounds}.`;
@@ -180,10 +221,13 @@ function describeNotFound({ sampledValues, reachedBounds }: ProtocolCheck, prope
     ...(reachedBounds.length > 0 ? [`was bounded by ${inWords(reachedBounds, 'and')}`] : []),
     ...(sampledValues.length > 0 ? [`tried only ${inWords(sampledValues, 'and')}`] : []),
   ];
-  return `"${property}" has not held in any state, but the search ${limits.join(', and ')}`;
+  return `"${property}" has not held in any state, but the search ${limits.join(', and ') || 'did not end in every round'}`;
 }
 
-function describeBounds({ options: { crashes = 0, timeouts }, model, reactions }: ProtocolCheck): string {
+function describeBounds(
+  { options: { crashes = 0, timeouts }, model, reactions }: ProtocolCheck,
+  isComplete: boolean,
+): string {
   const { nodes, protocol } = reactions.cluster;
   const roles = describeMembers(protocol.roles, nodes);
   const parts = [
@@ -192,8 +236,9 @@ function describeBounds({ options: { crashes = 0, timeouts }, model, reactions }
     counted(crashes, 'crash', 'crashes'),
   ];
   const owners = protocol.client === null ? 'node' : 'node and client';
+  const remark = isComplete && !reactions.coverage.hasReachedTimeouts ? ' (no run has more)' : '';
   if (timeouts !== undefined)
-    parts.push(`${counted(timeouts, 'timeout')} per ${owners} before the faults end`);
+    parts.push(`${counted(timeouts, 'timeout')} per ${owners} before the faults end${remark}`);
   const { losses, constraint } = model.limits;
   if (losses !== null) parts.push(counted(losses, 'lost message'));
   if (protocol.within !== null)
@@ -201,7 +246,11 @@ function describeBounds({ options: { crashes = 0, timeouts }, model, reactions }
   return parts.join(', ');
 }
 
-function listGaps({ options, workloadChecker, reactions: { cluster, coverage } }: ProtocolCheck): string[] {
+/** @param hasRounds whether other rounds have the crashes */
+function listGaps(
+  { options, workloadChecker, reactions: { cluster, coverage } }: ProtocolCheck,
+  hasRounds = false,
+): string[] {
   const { workload, requests, roles } = cluster.protocol;
   const mayCrash = roles.some(({ failures }) => failures !== 'none');
   const calls = [...workloadChecker.verdicts.keys()].flatMap((history) => history.calls);
@@ -212,7 +261,7 @@ function listGaps({ options, workloadChecker, reactions: { cluster, coverage } }
   for (const { request, reply } of calls)
     if (reply !== null && reply.type !== 'error') unserved.delete(request.type);
   return [
-    ...(options.crashes || !mayCrash ? [] : ['crashes (add --crashes 1)']),
+    ...(hasRounds || options.crashes || !mayCrash ? [] : ['crashes (add --crashes 1)']),
     ...(workload !== null && requests.length === 0 ? ['clients (add "requests" to the protocol)'] : []),
     ...listUnhandledRequests(cluster.protocol),
     ...describeUntaken(coverage.transitions),

@@ -36,7 +36,7 @@ import {
   toStep,
 } from './counterexample.ts';
 import type { Miss } from './fault-free-run.ts';
-import type { ProtocolModel } from './model.ts';
+import { isIgnored, type ProtocolModel } from './model.ts';
 import {
   type CheckedCluster,
   type InternedMessage,
@@ -86,8 +86,11 @@ export function formatRun(
     unhandled.size === 0 &&
     property === RECOVERY_RULE &&
     [...model.reactions.states.values()].every(({ timerEvents }) => timerEvents.size === 0);
+  const hasIgnored = reactions.some(
+    (one) => one.input.type === 'message' && one.input.src === miss?.waitingClient && isIgnored(one),
+  );
   const notes = [
-    explanation ?? '',
+    hasIgnored && miss?.ifIgnored ? `${explanation} ${miss.ifIgnored}.` : (explanation ?? ''),
     ...unhandled,
     ...listMissingReenters(reactions.map((one) => ({ ...one, after: one.after.snapshots }))),
     ...listDroppedActions(() => recordTrace(model, found, null, () => true)).map(fitSentence),

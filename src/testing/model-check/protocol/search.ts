@@ -115,9 +115,14 @@ export class ProtocolSearch {
   readonly #preferred = new TinyQueue<SearchState>([], (a, b) => a.depth - b.depth);
   #turns = 0;
   readonly #antichains: readonly Antichains[];
+  readonly #poll: () => void;
 
-  /** @param isDecoupled if false, no transition counts as silent, and each set has one local state */
-  constructor(model: ProtocolModel, isDecoupled: boolean) {
+  /**
+   * @param isDecoupled if false, no transition counts as silent, and each set has one local state
+   * @param poll called often during `advance`. It may throw, to end the search
+   */
+  constructor(model: ProtocolModel, isDecoupled: boolean, poll = () => {}) {
+    this.#poll = poll;
     this.#model = model;
     this.#isDecoupled = isDecoupled;
     this.#constraint = model.limits.constraint;
@@ -165,7 +170,7 @@ export class ProtocolSearch {
     const undoSilent = ({ process, inbox, outbox }: Leaf, seeds: readonly (Local | null)[]) => {
       let local = wanted[process]!;
       if (seeds.includes(local)) return seeds.indexOf(local);
-      const origins = this.#computeClosure(seeds, inbox, outbox);
+      const origins = this.#computeClosure(seeds, inbox, outbox, () => {});
       for (let step = origins.get(local); step; step = origins.get(local)) {
         reversed.push(step);
         local = step.from;
@@ -246,6 +251,7 @@ export class ProtocolSearch {
   /** Null if a bound forbids the move. */
   #takeMove(parent: SearchState, move: Move, depth: number): SearchState | null {
     this.work += 1;
+    this.#poll();
     const shared = this.#model.record(parent.shared, move.label.effect);
     if (shared === null) return null;
     const isOutside = this.#leadsOutside(parent, move);
@@ -313,6 +319,7 @@ export class ProtocolSearch {
     seeds: readonly (Local | null)[],
     inbox: IdSet<InternedMessage>,
     outbox: IdSet<InternedMessage>,
+    poll = this.#poll,
   ) {
     const origins = new Map<Local, LocalTransition | null>();
     for (const seed of seeds) if (seed !== null) origins.set(seed, null);
@@ -321,6 +328,7 @@ export class ProtocolSearch {
       if (origins.size > MAX_CLOSURE.states || local.state.depth > MAX_CLOSURE.steps)
         throw new ClosureTooLarge();
       this.work += 1;
+      poll();
       for (const transition of this.#model.listTransitions(local, inbox.items))
         if (!origins.has(transition.to) && this.#isSilent(transition, outbox))
           origins.set(transition.to, transition);
@@ -333,6 +341,7 @@ export class ProtocolSearch {
     const { locals, inbox, outbox } = leaf;
     const moves: Move[] = [];
     for (const local of locals.items) {
+      this.#poll();
       for (const transition of this.#model.listTransitions(local, inbox.items)) {
         if ((this.#isDecoupled || transition.to === local) && this.#isSilent(transition, outbox)) {
           this.#model.cover(transition);

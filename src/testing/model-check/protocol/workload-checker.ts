@@ -9,12 +9,13 @@ import {
   describeStall,
   findWaitingClient,
   findWaiver,
-  RECOVERY_MS,
   RECOVERY_RULE,
 } from '../../workloads/progress.ts';
 import { Recorder } from '../../workloads/recorder.ts';
 import { replyProblem } from '../../workloads/replies.ts';
 import { nextRequest } from '../../workloads/requests.ts';
+import { isReader, routeByRole } from '../../workloads/routing.ts';
+import { TimeLimit } from '../../workloads/time-limit.ts';
 import { withConsistencyModels } from '../../workloads/transactions.ts';
 import {
   excuseStopped,
@@ -46,8 +47,8 @@ export type RunViolation = {
 /** A violation in a run without faults. */
 export type MissedGoal = RunViolation & { readonly miss: Miss };
 
-/** The time that a node has to serve a final read, and the client's timeout and pause between attempts, as in `sim`. */
-const FINAL_READS = { deadlineMs: RECOVERY_MS, timeoutMs: 1000, pauseMs: 100 };
+/** The timeout of a final read, and the pause between attempts, as in `sim`. */
+const FINAL_READS = { timeoutMs: 1000, pauseMs: 100 };
 
 /** Applies the checker that `sim` and `test` use to the histories of a search. */
 export class WorkloadChecker {
@@ -73,7 +74,8 @@ export class WorkloadChecker {
 
   constructor(cluster: CheckedCluster) {
     this.#cluster = cluster;
-    this.workload = withConsistencyModels(workloadOf(cluster.protocol), cluster.consistencyModels);
+    const workload = routeByRole(workloadOf(cluster.protocol), cluster.protocol, cluster.nodes);
+    this.workload = withConsistencyModels(workload, cluster.consistencyModels);
     this.settling = hasFinalReads(this.workload) ? eventuallyAlways(this.workload.rule, () => true) : null;
     this.servers = listServers(cluster.protocol, cluster.protocol.workload, cluster.nodes);
     this.scriptedCalls = listClients(cluster.protocol).flatMap((own, client) =>
@@ -90,10 +92,14 @@ export class WorkloadChecker {
   }
 
   /** Presents a run without faults to the rule of progress. */
-  createCalmRun(run: FaultFreeRun, load: Load, hadFaults: boolean): CalmRun {
+  createCalmRun(
+    run: FaultFreeRun,
+    load: Load,
+    faults: Pick<CalmRun, 'hadFaults' | 'owesEveryReply'>,
+  ): CalmRun {
     return createCalmRun(run, {
       ...load,
-      hadFaults,
+      ...faults,
       protocol: this.#cluster.protocol,
       workload: this.workload,
       servers: this.servers,
@@ -119,7 +125,8 @@ export class WorkloadChecker {
     if (protocol.client === null || findWaiver(RECOVERY_RULE, protocol, nodes, run.down) !== null)
       return null;
     const bursts = { count: 0, ticks: 0, shares: [], gapsMs: [], clients: 0 };
-    const calm = this.createCalmRun(run, { clients: this.createClients(), bursts }, true);
+    const faults = { hadFaults: true, owesEveryReply: false };
+    const calm = this.createCalmRun(run, { clients: this.createClients(), bursts }, faults);
     const stall = calm.execute(new CalmLoad(calm).prepare());
     if (run.hasLeft) return null;
     if (run.error !== null) return { property: run.error, miss: run.summarize() };
@@ -183,10 +190,12 @@ export class WorkloadChecker {
     /** Repeats a call until the node serves it. */
     const perform = (call: Call): RunViolation | null => {
       const { node, request } = call;
-      for (const deadlineMs = run.nowMs + FINAL_READS.deadlineMs; run.nowMs < deadlineMs; ) {
+      const limit = new TimeLimit(() => run.nowMs, run);
+      for (const beganMs = run.nowMs; !limit.hasPassed(beganMs); ) {
         const findReply = run.begin(client, call);
-        const timeoutMs = protocol.client === null ? FINAL_READS.timeoutMs : FINAL_READS.deadlineMs;
-        run.wait(timeoutMs, () => run.hasLeft || findReply() !== undefined);
+        const isDone = () => run.hasLeft || findReply() !== undefined;
+        const waits = protocol.client === null ? [{ ms: FINAL_READS.timeoutMs }] : limit.wait(isDone);
+        for (const { ms } of waits) run.wait(ms, isDone);
         const reply = findReply() ?? null;
         const start = 2 * calls.length + 1;
         calls.push({ client, node, request, reply, start, end: start + 1 });
@@ -201,10 +210,11 @@ export class WorkloadChecker {
         if (run.hasLeft) return null;
         run.wait(FINAL_READS.pauseMs);
       }
-      const explanation = `${node} did not serve the final "${request.type}" within ${FINAL_READS.deadlineMs / 1000} s${describeAway(run.down)}.`;
+      const explanation = `${node} did not serve the final "${request.type}" ${limit.text}${describeAway(run.down)}.`;
       return { property: this.workload.rule, explanation, calls };
     };
     for (const node of this.servers.filter((name) => !run.down.includes(name))) {
+      if (!isReader(this.workload, clients, node)) continue;
       // As in `sim`, each node gets a new client chart.
       if (protocol.client !== null) client = run.addClient();
       for (const call of clients.finalCalls(node)) {
