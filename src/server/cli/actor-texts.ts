@@ -15,6 +15,9 @@ export const LIST_COLUMNS = ['ID', 'STATE', 'STATUS', 'VERSION', 'FOR', 'FIELDS'
 export const STEP_COLUMNS = ['INDEX', 'TIME', 'CAUSE', 'STATE', 'EVENT'];
 
 export const actors = (count: number) => counted(count, 'actor');
+/** Shows the progress of a pass over actors. Their number was counted before it, and more may have arrived since. */
+export const progressText = (done: number, total: number) =>
+  `${formatNumber(done)} of ${actors(Math.max(done, total))}`;
 const span = (lengthMs: number) => (lengthMs < 1000 ? 'less than a second' : ms(lengthMs, { long: true }));
 const age = (since: number | null) => (since === null ? '-' : span(wallMs() - since));
 /** The API reports a suspended actor with XState's status `error`. */
@@ -92,11 +95,13 @@ export function stepRow({
   followsGap,
 }: HistoryStep): readonly string[] {
   const { type, ...fields } = event;
+  const earlier =
+    cause === 'send' ? '(created the actor)' : `(the last of ${earlierEvents.length + 1} results)`;
   const notes = [
     type.startsWith('actorum.') ? '' : type,
     Object.keys(fields).length === 0 ? '' : shortened(JSON.stringify(fields), 100),
     from === undefined ? '' : `from ${from}`,
-    earlierEvents.length === 0 ? '' : `(the last of ${earlierEvents.length + 1} results)`,
+    earlierEvents.length === 0 ? '' : earlier,
     ignored ? '(ignored)' : '',
     error === undefined ? '' : `(${shortened(error, 200)})`,
     followsGap ? '(earlier steps are no longer kept)' : '',

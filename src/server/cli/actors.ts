@@ -415,7 +415,7 @@ async function repairAll(session: Session, name: Change, type: string): Promise<
   let result: BulkResult = { changed: 0, refused: [] };
   const onProgress = (soFar: BulkResult) => {
     result = soFar;
-    progress.show(() => `${CHANGES[name].done} ${formatNumber(soFar.changed)} of ${texts.actors(total)}`);
+    progress.show(() => `${CHANGES[name].done} ${texts.progressText(soFar.changed, total)}`);
   };
   try {
     const options = { all, onProgress };
@@ -454,8 +454,7 @@ async function migrate(session: Session, only?: string, id?: string): Promise<bo
   const onProgress = (soFar: BulkResult) =>
     progress.show(() => {
       const { changed, current, refused } = add(soFar);
-      const checked = formatNumber(changed + current + refused.length);
-      return `checked ${checked} of ${texts.actors(total)}, migrated ${formatNumber(changed)}`;
+      return `checked ${texts.progressText(changed + current + refused.length, total)}, migrated ${formatNumber(changed)}`;
     });
   try {
     for (const list of lists) sum = add(await list.migrate({ all: true, onProgress }));

@@ -13,7 +13,7 @@ import { explainUnknown, type Shown, show, type UserCodeFault } from '../actors/
 import { loadMachines } from '../load-machines.ts';
 import type { OutboxMessage } from '../wire/actor-changes.ts';
 import { decodeRow, type EncodedRow } from '../wire/actor-encoding.ts';
-import { actors } from './actor-texts.ts';
+import { actors, progressText } from './actor-texts.ts';
 
 /** `actorum actors check-upgrade`: loads the stored actors of a cluster under other code, in this process. */
 
@@ -87,7 +87,7 @@ export async function checkActors(
       const request = { type: 'actors', key: type, path: `/actors/${encodeURIComponent(type)}` };
       for await (const { items } of pagesOf<ListedRow>(connection, request, { stored: 'true' }, all)) {
         check.take(type, items);
-        progress.show(() => `checked ${formatNumber(check.checked)} of ${actors(sumOf(kept))}`);
+        progress.show(() => `checked ${progressText(check.checked, sumOf(kept))}`);
         if (check.isCutOff) break;
       }
     }

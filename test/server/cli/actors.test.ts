@@ -3,6 +3,7 @@ import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { assign, createMachine } from 'xstate';
+import { progressText } from '../../../src/server/cli/actor-texts.ts';
 import { actorsCommand } from '../../../src/server/cli/actors.ts';
 import { startNode } from '../../../src/server/index.ts';
 import { createAuthority } from '../../support/certificates.ts';
@@ -212,4 +213,11 @@ it.skipIf(!isInstalled('openssl'))('uses a token file and a private CA', async (
   expect((await trusting('delete', 'job', '--all', '--token-file', path('reader'), '--json')).out).toContain(
     '"status":403',
   );
+});
+
+it('the total of a progress line grows with the actors that arrive during the pass', () => {
+  expect([progressText(700, 737), progressText(777, 737)]).toEqual([
+    '700 of 737 actors',
+    '777 of 777 actors',
+  ]);
 });
