@@ -68,9 +68,13 @@ export type RequestPayload<Entry, Value> = Entry extends {
     : { readonly [_ in Field]?: Value }
   : unknown;
 
-/** A request with its payload: the key of a timer, or a value that `src/server/actors/model/values.ts` has encoded. */
+/**
+ * A request with its payload: the key of a timer, or a value that `src/server/actors/model/values.ts` has encoded.
+ * A `send` may also have an `input`, with which it creates a missing actor.
+ */
 export type ActorRequest<Value = string> = {
-  [Type in RequestType]: { readonly type: Type } & RequestPayload<(typeof REQUEST_TABLE)[Type], Value>;
+  [Type in RequestType]: { readonly type: Type } & RequestPayload<(typeof REQUEST_TABLE)[Type], Value> &
+    (Type extends 'send' ? { readonly input?: Value } : unknown);
 }[RequestType];
 
 export function isRequestType(type: unknown): type is RequestType {

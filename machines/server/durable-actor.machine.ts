@@ -20,7 +20,7 @@ export type CauseType =
   | 'recover';
 
 export type DurableActorContext = {
-  /** Only `create` creates actors of this type. */
+  /** Only a request with an input, or `create`, creates actors of this type. */
   readonly isExplicit: boolean;
   /** The cause of the running step, and the state before it; null between steps. */
   readonly step: { readonly cause: CauseType; readonly from: Resting } | null;
@@ -31,7 +31,8 @@ export type Resting = 'absent' | 'active' | 'paused' | 'done' | 'suspended';
 
 export type DurableActorEvent =
   | { readonly type: 'create' }
-  | { readonly type: 'send' }
+  /** `hasInput`: the client has given the input with which a missing actor is created, in the same step. */
+  | { readonly type: 'send'; readonly hasInput: boolean }
   /** An operator repeats what has failed: the step of a suspended actor, and the delivery of dead letters. */
   | { readonly type: 'retry'; readonly hasDeadLetters: boolean }
   | { readonly type: 'pause' }
@@ -114,6 +115,7 @@ export const durableActorMachine = setup({
   },
   guards: {
     isImplicit: guard(({ isExplicit }) => !isExplicit),
+    mayCreate: guard('send', ({ isExplicit }, { hasInput }) => hasInput || !isExplicit),
     isOutdated: guard('recover', (_context, { isOutdated }) => isOutdated),
     hasDeadLetters: guard('retry', (_context, { hasDeadLetters }) => hasDeadLetters),
     isFinal: guard('step.taken', (_context, { isFinal }) => isFinal),
@@ -147,7 +149,7 @@ export const durableActorMachine = setup({
       description: 'The actor does not exist. If its first step fails, nothing is created.',
       on: {
         create: { target: 'stepping', actions: 'beginFirstStep' },
-        send: { guard: 'isImplicit', target: 'stepping', actions: 'beginFirstStep' },
+        send: { guard: 'mayCreate', target: 'stepping', actions: 'beginFirstStep' },
         message: [
           { guard: 'isImplicit', target: 'stepping', actions: 'beginFirstStep' },
           { actions: 'hold' },

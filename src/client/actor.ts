@@ -139,16 +139,24 @@ export class ClusterActor<M extends AnyStateMachine = AnyStateMachine> extends W
    * Sends an event. It is applied only once, even if the client has to retry. Events sent through the same handle
    * arrive in call order, except that one that failed with `applied: 'unknown'` may still arrive later.
    *
+   * With `input`, a missing actor is created from it, in the same commit as the event. If the event is refused, no actor
+   * is created. An existing actor gets only the event.
+   *
    * @example
    * await order.send({ type: 'PAID' }, { idempotencyKey: webhook.id });
+   * await cart.send({ type: 'ADD', item }, { input: { currency: 'EUR' } });
    * @returns the snapshot after the event, with the events that the actor emitted
    * @throws RequestFailed with status 409 if the actor refuses the event in its state. The error has the state as
    *   `value`, and the types of events that it accepts as `accepts`.
    * @throws TypeError if the event has a value that cannot be sent, such as a function
    */
-  async send(event: EventFrom<M>, options: SendOptions = {}): Promise<ActorSnapshot<M>> {
-    checkArguments('actor.send', { event, options });
-    return await this.#change('send', 'POST', bodyOf(event, 'event'), options);
+  async send(
+    event: EventFrom<M>,
+    options: SendOptions & { readonly input?: InputFrom<M> | undefined } = {},
+  ): Promise<ActorSnapshot<M>> {
+    const { input, ...call } = checkArguments('actor.send', { event, options }).options;
+    if (input === undefined) return await this.#change('send', 'POST', bodyOf(event, 'event'), call);
+    return await this.#change('send', 'POST', bodyOf({ event, input }, ''), call, '/send');
   }
 
   /**

@@ -336,7 +336,7 @@ export const checkArguments = createChecker({
   ),
 
   actor: reads({ type: PATH_SEGMENT, id: PATH_SEGMENT }, settings({ since: COUNT, signal: SIGNAL })),
-  'actor.send': takes({ event: EVENT }, SEND),
+  'actor.send': takes({ event: EVENT }, { ...settings({ input: ANYTHING }), ...SEND }),
   'actor.create': takes({}, { ...CREATION, ...CHANGE }),
   'actor.replace': takes({ state: STATE }, SEND),
   'actor.fire': takes({}, { ...conditions({ timer: WORD }), ...SEND }),

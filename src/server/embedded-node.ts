@@ -1,6 +1,6 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import * as v from 'valibot';
-import type { EventFromLogic } from 'xstate';
+import type { EventFromLogic, InputFrom } from 'xstate';
 import { fromJson } from '../../machines/json.ts';
 import { conditions, createChecker, fields, settings } from '../client/argument-checks.ts';
 import { COUNT, CREATION, EVENT, IDEMPOTENCY_KEY, NAME, STATE } from '../client/signatures.ts';
@@ -84,13 +84,13 @@ export type EmbeddedNode<A extends Machines = Machines> = {
   readonly url: string;
   /**
    * Sends an event to an actor. The event may contain any value that can be stored in a context,
-   * such as a Date or a Map.
+   * such as a Date or a Map. With `input`, a missing actor is created from it, in the same commit as the event.
    */
   send<T extends keyof A & string>(
     type: T,
     id: string,
     event: EventFromLogic<MachineOf<A, T>>,
-    options?: CallOptions,
+    options?: CallOptions & { readonly input?: InputFrom<MachineOf<A, T>> | undefined },
   ): Promise<ActorSnapshot<MachineOf<A, T>>>;
   /** Creates an actor from `input` (default `{ id }`) or a persisted `snapshot`. Fails with status 409 if it exists. */
   create<T extends keyof A & string>(
@@ -137,14 +137,14 @@ export type EmbeddedNode<A extends Machines = Machines> = {
 const OPTIONS = { ...settings({ idempotencyKey: IDEMPOTENCY_KEY }), ...conditions({ ifIndex: COUNT }) };
 const takes = (entries: v.ObjectEntries = {}, options: v.GenericSchema = fields(OPTIONS)) =>
   v.object({ type: NAME, id: NAME, ...entries, options });
-const CREATE_OPTIONS = fields({ input: CREATION.input!, ...OPTIONS });
+const INPUT_OPTIONS = fields({ input: CREATION.input!, ...OPTIONS });
 const IMPORT_OPTIONS = fields({ ...CREATION, ...OPTIONS });
 
 const checkArguments = createChecker({
-  send: takes({ event: EVENT }),
+  send: takes({ event: EVENT }, INPUT_OPTIONS),
   create: takes(
     {},
-    v.lazy((options) => ('snapshot' in Object(options) ? IMPORT_OPTIONS : CREATE_OPTIONS)),
+    v.lazy((options) => ('snapshot' in Object(options) ? IMPORT_OPTIONS : INPUT_OPTIONS)),
   ),
   replace: takes({ state: STATE }),
   retry: takes(),
@@ -193,7 +193,7 @@ export function bindCalls(
       change(method, { type, id, options }, () => ({ type: method }));
   return {
     send: (type, id, event, options = {}) =>
-      change('send', { type, id, event, options }, () => ({ type: 'send', event })),
+      change('send', { type, id, event, options }, () => ({ type: 'send', event, input: options.input })),
     create: (type, id, ...[options = {}]) =>
       change('create', { type, id, options }, () =>
         'snapshot' in options

@@ -121,7 +121,8 @@ function outcomeText({ status, ignored, value }: SentStep): string {
 
 /** Where the event of a step came from, unless a client has sent it. */
 function sourceText({ cause, from, event, earlierEvents }: SentStep): string {
-  if (earlierEvents !== undefined) return `${earlierEvents.length + 1} results`;
+  if (earlierEvents !== undefined)
+    return cause === 'send' ? 'with input' : `${earlierEvents.length + 1} results`;
   if (cause === 'message') return `from ${from}`;
   if (cause === 'fire') return 'fired early';
   if (cause === 'invocation')

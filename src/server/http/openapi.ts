@@ -98,16 +98,31 @@ function describeOperation(path: string, operation: OpenApiOperation, indexes: r
   };
 }
 
+/** Adds a schema to the document's components, and returns a reference to it. */
+type Register = (name: string, schema: Schema) => Schema;
+
 /** Builds the request body schema of an operation for one actor type; undefined if the generic schema applies. */
 function buildBodySchema(
   operation: string,
-  { machine }: ActorType,
-  { input, event, eventsByType }: JsonSchemas,
-  register: (name: string, schema: Schema) => Schema,
+  type: ActorType,
+  schemas: JsonSchemas,
+  register: Register,
 ): Schema | undefined {
+  const { input } = schemas;
   if (operation === 'createActor')
     return input && fields({}, { input: register('input', input), ...IMPORT_FIELDS });
-  if (operation !== 'sendEvent') return undefined;
+  if (operation === 'sendEvent') return buildEventSchema(type, schemas, register);
+  if (operation !== 'sendWithInput') return undefined;
+  const event = buildEventSchema(type, schemas, register) ?? { $ref: `${COMPONENT}Event` };
+  return fields({ event }, { input: input ? register('input', input) : {} });
+}
+
+/** Builds the schema of an actor type's events; undefined if the generic schema applies. */
+function buildEventSchema(
+  { machine }: ActorType,
+  { event, eventsByType }: JsonSchemas,
+  register: Register,
+): Schema | undefined {
   if (event !== undefined) return register('event', event);
   if (eventsByType === undefined) {
     const names = (machine.events as string[]).filter((type) => !type.startsWith('xstate.'));

@@ -263,6 +263,14 @@ export const OPERATIONS: RouteOperations = {
       body: named('Event'),
       response: named('Step'),
     },
+    {
+      id: 'sendWithInput',
+      summary: 'Sends an event, and creates a missing actor from the input in the same commit',
+      suffix: '/send',
+      headers: CHANGE,
+      body: fields({ event: named('Event') }, { input: ANY }),
+      response: named('Step'),
+    },
     ...REPAIR_NAMES.map(describeRepair),
   ],
   'PUT /actors/:type/*': [

@@ -1,6 +1,6 @@
 import type { AnyEventObject } from 'xstate';
 import { ERROR } from '../../../machines/error-codes.ts';
-import { fromJson, jsonObject, toJson, withoutTypes } from '../../../machines/json.ts';
+import { fromJson, type Json, jsonObject, toJson, withoutTypes } from '../../../machines/json.ts';
 import { type ActorRequest, STATUSES } from '../../../machines/server/actor-requests.ts';
 import type { Ticket } from '../../client/window.ts';
 import { monotonicMs } from '../../host/clock.ts';
@@ -14,7 +14,8 @@ import { type ActorType, findRouteProblem, knowsEvent } from '../actors/model/ac
 import { reviveBody, type ValueText } from '../actors/model/bodies.ts';
 import { nameOf } from '../actors/model/record.ts';
 import type { Issue } from '../actors/model/schemas.ts';
-import { TooLong } from '../actors/model/values.ts';
+import { parseTagged } from '../actors/model/tagged-json.ts';
+import { TAGGED_PREFIX, TooLong } from '../actors/model/values.ts';
 import { buildUnknownEventError } from '../actors/owner/reads.ts';
 import { traceRequest } from '../actors/step/actor-monitor.ts';
 import { MAX_IMPORT_BYTES } from '../actors/step/export.ts';
@@ -28,6 +29,7 @@ import { ENVELOPE_BYTES, failure, withConditions } from '../http/route-helpers.t
 import { HttpError, malformed, unavailable } from '../util/http-error.ts';
 import { hashPayload } from '../wire/idempotency.ts';
 import { type ActorOperation, isPlainKey } from '../wire/operations.ts';
+import { keepCallOrder } from './call-order.ts';
 import { awaitPlace } from './direct-calls.ts';
 
 /**
@@ -73,41 +75,73 @@ export async function callActor(
   const sent = field !== 'state' && field in given ? (body ?? asEncoded(encode())) : null;
   // The application may change its objects while the call waits.
   const state = ticket !== undefined && field === 'state' ? encode() : null;
-  const length = (sent?.text ?? state)?.length ?? 0;
+  const creation = findCreation(actors, given, body);
+  const length = ((sent?.text ?? state)?.length ?? 0) + (creation?.sent.text.length ?? 0);
   const submitInOrder = ticket && (await awaitPlace(ticket, length));
-  const parsed =
-    type.schemas === null
-      ? null
-      : await validateCall(actors, type, given, sent).catch((error) =>
-          refuseInvalid(caller, buildQuestion(given, sent), error),
-        );
+  const validate = () =>
+    Promise.all([
+      validateOrRefuse(caller, type, given, sent),
+      creation && validateOrRefuse(caller, type, creation.call, creation.sent),
+    ]);
+  const [parsed = null, parsedInput = null] =
+    type.schemas === null ? [] : await keepCallOrder(caller, given, validate());
   let call = given;
-  if (ask !== null) await ask(buildQuestion(call, parsed?.text == null ? sent : asEncoded(parsed.text)));
+  if (ask !== null) await ask(buildQuestion(call, preferParsed(parsed, sent)));
+  if (ask !== null && creation !== null)
+    await ask(buildQuestion(creation.call, preferParsed(parsedInput, creation.sent)));
   // Refs and timers can send events to any actor, about which the hook is never asked.
   if (ask !== null && call.type === 'import') await ask({ action: 'operate' });
   const encoded = sent?.format === 'encoded' ? sent.text : field in given ? (state ?? encode()) : null;
   const text = parsed?.text == null ? encoded : checkLength(parsed.text, field);
-  if (ask !== null && call.type !== 'import' && REF_FIELD.test(text ?? '')) await ask({ action: 'operate' });
+  const input = creation && encodeInput(actors, creation, parsedInput);
+  if (ask !== null && call.type !== 'import' && [text, input?.text].some((one) => REF_FIELD.test(one ?? '')))
+    await ask({ action: 'operate' });
   if (call.type === 'send') checkRoute(type, call.event as AnyEventObject);
   const packed = call.type === 'import' ? await admitImport(caller, call, text) : null;
   if (ask !== null && call.idempotencyKey !== undefined) {
     const key = scopeNumberedKey(nameOf(call.actor, call.id), call.idempotencyKey);
     call = { ...call, idempotencyKey: key };
   }
-  if (parsed?.implicitIssues !== undefined) await refuseImplicitInput(actors, call, parsed.implicitIssues);
+  if (input === null && parsed?.implicitIssues !== undefined)
+    await refuseImplicitInput(actors, call, parsed.implicitIssues);
   const payload = packed?.state ?? text;
   const op = buildOperation(call, field, payload);
+  if (input !== null) Object.assign(op, { input: input.text });
   const isRewritten = parsed !== null || packed !== null;
   if (call.idempotencyKey !== undefined && (isRewritten || isPlainKey(call.idempotencyKey)))
-    Object.assign(op, { payloadHash: packed?.payloadHash ?? hashEncoded(encoded ?? '') });
+    Object.assign(op, { payloadHash: packed?.payloadHash ?? hashPayloads(encoded ?? '', input?.encoded) });
   const read = new Permission(caller, 'read', type, call.id);
-  const attempt = () => submit(caller, op, payload?.length ?? 0);
+  const attempt = () => submit(caller, op, (payload?.length ?? 0) + (input?.text.length ?? 0));
   const response = submitInOrder === undefined ? attempt() : submitInOrder(attempt);
   const { outcome, index } = await response.catch(async (error) => {
     throw await showRefusal(read, error);
   });
   if (outcome.type !== 'send_ok') return { index, body: JSON.stringify({ index }) };
   return { index, ...(await showOutcome(read, index, outcome)) };
+}
+
+/**
+ * The creation that is part of a `send` with an input. It is validated and authorized like a `create`, even if the actor
+ * exists, because the actor may be deleted before the step.
+ */
+type Creation = { readonly call: ActorCall; readonly sent: ValueText };
+
+function findCreation(actors: ActorService, given: ActorCall, body: ValueText | null): Creation | null {
+  if (given.type !== 'send' || given.input === undefined) return null;
+  const call = { type: 'create', actor: given.actor, id: given.id, input: given.input } as const;
+  return { call, sent: body ?? asEncoded(encodeField(actors, call, 'input', null)) };
+}
+
+/** Returns the input of a `send` as the caller gave it (`encoded`), and as the machine gets it (`text`). */
+function encodeInput(actors: ActorService, { call, sent }: Creation, parsed: Valid | null) {
+  const encoded = sent.format === 'encoded' ? sent.text : encodeField(actors, call, 'input', sent);
+  return { encoded, text: parsed?.text == null ? encoded : checkLength(parsed.text, 'input') };
+}
+
+function validateOrRefuse(caller: Caller, type: ActorType, call: ActorCall, sent: ValueText | null) {
+  return validateCall(caller.actors, type, call, sent).catch((error) =>
+    refuseInvalid(caller, buildQuestion(call, sent), error),
+  );
 }
 
 /** @param text the encoded value of the call's `field`, if it has one */
@@ -149,8 +183,14 @@ function checkRoute(type: ActorType, event: AnyEventObject): void {
   if (problem !== null) throw malformed(problem);
 }
 
-/** Hashes an encoded event or input as the caller gave it, before a schema adds defaults that may vary. */
+/** Hashes a call's payload, and the input of a `send`, as the caller gave them: a schema may add varying defaults. */
+function hashPayloads(payload: string, input: string | undefined): number {
+  return input === undefined ? hashEncoded(payload) : hash(hashEncoded(payload), String(hashEncoded(input)));
+}
+
 function hashEncoded(text: string): number {
+  if (text.startsWith(TAGGED_PREFIX))
+    return hash(hashPayload(parseTagged(text.slice(TAGGED_PREFIX.length)) as Json), TAGGED_PREFIX);
   return /^[{[]/.test(text) ? hashPayload(fromJson(text)) : hash(0, text);
 }
 
@@ -370,7 +410,7 @@ async function refuseImplicitInput(
   throw buildInvalid(
     issues,
     'input',
-    `${actor} ${id} does not exist; create it with PUT and an input, because `,
+    `${actor} ${id} does not exist; create it with PUT and an input, or send the event with one, because `,
   );
 }
 
@@ -427,6 +467,10 @@ function encodeField(actors: ActorService, call: ActorCall, field: string, body:
     );
   }
   return checkLength(text, field, limit);
+}
+
+function preferParsed(parsed: Valid | null, sent: ValueText | null): ValueText | null {
+  return parsed?.text == null ? sent : asEncoded(parsed.text);
 }
 
 function asEncoded(text: string): ValueText {

@@ -51,6 +51,8 @@ import { waitFor, watchMany, watchOne } from './actor-watches.ts';
 /** The routes under `/actors`, which read, change, list and watch actors. */
 
 const PREFIX = '/actors/';
+/** The last path segments with which a `POST` is no plain event. */
+const COMMANDS = ['send', ...REPAIR_NAMES] as const;
 const JSON_TYPE = 'application/json; charset=utf-8';
 /** The maximum body size of `POST /actors`. It is enough to watch 1,000 actors with long ids. */
 const WATCH_BODY_BYTES = 4 * 1024 * 1024;
@@ -90,16 +92,8 @@ export function addActorRoutes(routes: RouteContext): void {
       const body = parseRichBody(request);
       // In a path like `/actors/order/a/retry`, `retry` may be a command or part of the actor id. If the body has a
       // `type`, it is an event, and `retry` is part of the id.
-      const type = isFields(body) && body.type === undefined ? matchSuffix(request, REPAIR_NAMES) : null;
-      const { actor, id } = parseTarget(request, type);
-      return change(
-        buildCaller(request),
-        type === null
-          ? { type: 'send', actor, id, event: body }
-          : buildRepair(type, { actor, id }, body as object),
-        request,
-        reply,
-      );
+      const type = isFields(body) && body.type === undefined ? matchSuffix(request, COMMANDS) : null;
+      return change(buildCaller(request), buildPost(type, parseTarget(request, type), body), request, reply);
     },
     PUT: async (request, reply) => {
       const target = parseTarget(request);
@@ -192,6 +186,19 @@ function parseTarget(request: FastifyRequest, suffix: string | null = null): Tar
   const { url } = request;
   const prefix = url.startsWith(PREFIX) ? url.slice(0, url.indexOf('/', PREFIX.length) + 1) : PREFIX;
   return { actor, id: parseKey(request, prefix, suffix === null ? '' : `/${suffix}`, 'id') };
+}
+
+function buildPost(
+  command: (typeof COMMANDS)[number] | null,
+  { actor, id }: Target,
+  body: unknown,
+): ActorCall {
+  if (command === null) return { type: 'send', actor, id, event: body };
+  if (command !== 'send') return buildRepair(command, { actor, id }, body as object);
+  const { event, input, ...others } = body as { readonly event?: unknown; readonly input?: unknown };
+  if (event === undefined || Object.keys(others).length > 0)
+    throw malformed('the body must be {"event": {"type": …}, "input": …}; the input may be left out');
+  return { type: 'send', actor, id, event, input };
 }
 
 function buildRepair(type: Repair | 'remove', target: Target, fields: object): ActorCall {

@@ -23,6 +23,7 @@ export function actorProtocol(): Protocol {
           type: v.literal('send'),
           ...actor,
           event: v.string('an event as text'),
+          input: v.exactOptional(v.string('an input as text')),
           idempotencyKey: IDEMPOTENCY_KEY,
         }),
       ],

@@ -14,7 +14,6 @@ const CAUSES: readonly DurableActorEvent[] = [
   ...(
     [
       'create',
-      'send',
       'pause',
       'resume',
       'replace',
@@ -29,6 +28,7 @@ const CAUSES: readonly DurableActorEvent[] = [
   ).map((type) => ({
     type,
   })),
+  ...[true, false].map((hasInput) => ({ type: 'send', hasInput }) as const),
   ...[true, false].map((hasDeadLetters) => ({ type: 'retry', hasDeadLetters }) as const),
   ...[true, false].map((isOutdated) => ({ type: 'recover', isOutdated }) as const),
 ];
@@ -63,7 +63,10 @@ const reference: Reference<Machine> = ({ isExplicit }) => {
     const said: string[] = [];
     if (running === null) {
       const runs = {
-        absent: type === 'create' || (!isExplicit && (type === 'send' || type === 'message')),
+        absent:
+          type === 'create' ||
+          (event.type === 'send' && event.hasInput) ||
+          (!isExplicit && (type === 'send' || type === 'message')),
         active:
           [
             'send',
@@ -111,8 +114,8 @@ const reference: Reference<Machine> = ({ isExplicit }) => {
 export const durableActorTests = chartTests<Machine>({
   machine: durableActorMachine,
   // Five resting states for each input. A step begins with ten causes in active, three in paused, four in suspended, three
-  // in done, and three or one in absent.
-  worlds: [{ model, states: 2 * (5 + 10 + 3 + 4 + 3) + 3 + 1 }],
+  // in done, and three or two in absent.
+  worlds: [{ model, states: 2 * (5 + 10 + 3 + 4 + 3) + 3 + 2 }],
   walks: [{ model, seed: 1, count: 40, steps: 30 }],
   reference,
   equivalent: {

@@ -65,6 +65,7 @@ const ROUTES: { readonly [route: string]: readonly Row[] } = {
   ],
   'POST /actors/:type/*': [
     anns('write', ORDER, { type: 'NOTE' }),
+    anns('write', `${ORDER}/send`, { event: { type: 'NOTE' }, input: {} }),
     anns('write', `${ORDER}/replace`, { context: {} }),
     ...REPAIRS.map((repair) => anns('write', `${ORDER}/${repair}`)),
   ],

@@ -185,7 +185,7 @@ function rowAfter(report: StepReport, before: ActorRow | null): ActorRow | null 
 }
 
 function encodeOrder({ id, cause, token, fault, startByMs }: StepOrder): EncodedOrder {
-  const isPlainSend = cause.type === 'send' && cause.traceparent === undefined;
+  const isPlainSend = cause.type === 'send' && cause.input === undefined && cause.traceparent === undefined;
   return [id, isPlainSend ? cause.event : cause, token, fault, startByMs];
 }
 

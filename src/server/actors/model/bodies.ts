@@ -13,7 +13,8 @@ export type ValueText = { readonly text: string; readonly format: 'encoded' | 'j
 export function decodeField(codec: Codec, { text, format }: ValueText, field: 'event' | 'input'): unknown {
   if (format === 'encoded') return codec.decode(text);
   const body = format === 'rich' ? reviveBody(fromJson(text), false) : fromJson(text);
-  return field === 'event' ? body : body.input;
+  // A body with a type is the event itself.
+  return field === 'event' && body.type !== undefined ? body : body[field];
 }
 
 /** Parses JSON. Rejects values that cannot be stored exactly, such as numbers that would lose precision. */

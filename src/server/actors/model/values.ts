@@ -89,7 +89,7 @@ export type EncodedParts = { readonly texts: readonly string[]; readonly isTagge
 type PathOf = (path: string) => string;
 
 /** The prefix of an encoded value that is tagged JSON. */
-const TAGGED_PREFIX = '#';
+export const TAGGED_PREFIX = '#';
 /** The order of the fields of an error that are not enumerable. It is that of its JSON, so that each is written once. */
 const ERROR_ORDER = ['name', 'message', 'cause', 'errors'];
 const BUILT_IN_ERRORS = {

@@ -197,6 +197,7 @@ export function respondToRetry(request: ActiveRequest, row: ActorRow | null, ind
 
 /** Returns the operation's payload, which is included in the request hash. */
 function getPayload(op: ActorOperation): string | undefined {
+  if (op.type === 'send' && op.input !== undefined) return `${op.event} ${op.input}`;
   const { payload } = REQUESTS[op.type];
   return payload === undefined ? '' : Reflect.get(op, payload.field);
 }

@@ -586,5 +586,6 @@ function findLatestStart({ request, fault }: Job, reserveMs: number): number {
 /** Estimates the size of a step's result in characters, from the sizes of its event and of the actor's row. */
 function estimateSize({ actor: { row }, cause }: Job): number {
   const event = cause.type === 'send' ? cause.event : cause.type === 'message' ? cause.message.event : '';
-  return event.length + (row == null ? 0 : row.view.length + row.details.length);
+  const input = 'input' in cause ? (cause.input ?? '') : '';
+  return event.length + input.length + (row == null ? 0 : row.view.length + row.details.length);
 }

@@ -38,12 +38,16 @@ export function buildHistoryStep(
   if (row == null || emitted === undefined) return undefined;
   const limit = types.get(splitName(name)[0])?.historySteps ?? null;
   if (limit === 0) return { cause: '{}', limit };
+  const earlierEvents =
+    before === null && cause.type === 'send' && cause.input !== undefined
+      ? [formatEvent(types, name, { type: 'create', input: cause.input }, null, undefined)]
+      : earlier;
   const text = jsonObject({
     time: timeMs,
     cause: toJson(cause.type === 'import' ? 'create' : cause.type),
     from: cause.type === 'message' ? toJson(cause.message.from) : undefined,
     ignored: (result.kind === 'stepped' && result.isIgnored) || undefined,
-    earlierEvents: earlier.length > 0 ? jsonList(earlier) : undefined,
+    earlierEvents: earlierEvents.length > 0 ? jsonList(earlierEvents) : undefined,
     event: formatEvent(types, name, cause, before, result.event),
   });
   const stepsWithinSizeLimit = DEFAULT_LIMIT.characters / (text.length + row.view.length + emitted.length);

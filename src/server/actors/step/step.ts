@@ -197,6 +197,7 @@ function toChartEvent(
 ): DurableActorEvent {
   if (cause.type === 'retry')
     return { type: 'retry', hasDeadLetters: 'hasDeadLetters' in cause && cause.hasDeadLetters };
+  if (cause.type === 'send') return { type: 'send', hasInput: cause.input !== undefined };
   if (cause.type === 'import') return { type: 'create' };
   if (cause.type !== 'recover') return { type: cause.type };
   return { type: 'recover', isOutdated: row !== null && isLaterVersion(version, row.summary.version) };
@@ -502,7 +503,7 @@ export function eventTextOf(cause: Cause | Edit): string {
 }
 
 function resolveInput({ types, type, name }: LiveActor, cause: Cause): unknown {
-  if (cause.type === 'create' && cause.input !== undefined) return types.codec.decode(cause.input);
+  if ('input' in cause && cause.input !== undefined) return types.codec.decode(cause.input);
   return types.environment.defaultInput(name, type.schemas);
 }
 
@@ -623,7 +624,10 @@ function buildRefusal(
   const title = formatName(name);
   const shown = machineRun?.type === 'step.ignored' ? machineRun.row : row;
   if (shown === null && machineRun === null) {
-    const advice = cause === 'send' ? '; its type requires explicit creation, so create it with PUT' : '';
+    const advice =
+      cause === 'send'
+        ? '; its type requires explicit creation, so create it with PUT, or send the event with an input'
+        : '';
     return refuse(ERROR.keyDoesNotExist, `${title} does not exist${advice}`);
   }
   const { value = null, status = 'error', output } = shown === null ? {} : parseView(shown);

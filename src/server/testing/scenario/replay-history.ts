@@ -24,6 +24,8 @@ export type RecordedStep = {
   readonly time: number;
   readonly cause: string;
   readonly event: AnyEventObject;
+  /** What the step handled before `event`, such as the creation of its actor. */
+  readonly earlierEvents?: readonly AnyEventObject[] | undefined;
   /** Only for the cause `replace`: the state that the operator has set. */
   readonly value?: unknown;
   readonly context?: unknown;
@@ -82,8 +84,9 @@ export function replayHistory(
     );
   }
   let steps = 0;
-  return {
-    step(recorded) {
+  const replay: HistoryReplay = {
+    step({ earlierEvents = [], ...recorded }) {
+      for (const event of earlierEvents) replay.step({ ...recorded, event });
       steps += 1;
       const context = { nowMs: recorded.time, epoch: '0', token: `0-${steps}`, log() {}, sendLater() {} };
       let result = UNCHANGED;
@@ -108,6 +111,7 @@ export function replayHistory(
       return { value, context: fields, status, output };
     },
   };
+  return replay;
 }
 
 /** The causes that a recorded step may have had. The first one that changes the actor counts. */
@@ -120,7 +124,7 @@ function causesOf(
   const [event, { value, context }] = [revived(written), revived(state)];
   const encoded = (given: unknown) => codec.encode(given, (path) => `event${path}`);
   const send = { type: 'send', event: encoded(event) } as const;
-  switch (cause) {
+  switch (event.type === 'xstate.init' ? 'create' : cause) {
     case 'create':
       if (event.type === 'actorum.import') return [{ type: 'import', state: encoded(event.state) }];
       return [{ type: 'create', ...(event.input !== undefined && { input: encoded(event.input) }) }];

@@ -144,6 +144,7 @@ export class Replay {
       throw new Finding('early-timer', actor, `a timer of ${actor} fired before its time, at index ${index}`);
     if (storedMs !== undefined && emitted !== undefined && before?.dueMs != null)
       this.#checkTimerOrder(actor, index, cause, before.dueMs);
+    if (before === null && row != null) checkCreation(actor, index, cause, change.step);
     if (before !== null && row != null) checkMeaning(actor, index, cause, before, row);
     if (cause.type === 'attempt') {
       this.#attemptMs.set(actor, timeMs);
@@ -372,6 +373,15 @@ export class Replay {
       }
     }
   }
+}
+
+/**
+ * A client's event creates an actor only in a step that takes this event.
+ * @throws Finding
+ */
+function checkCreation(actor: string, index: number, cause: RecordedCause, step: ActorChange['step']): void {
+  if (cause.type !== 'send' || (cause.event !== undefined && !fromJson(step?.cause ?? '{}').ignored)) return;
+  throw new Finding('lost-event', actor, `${actor} was created without its event at index ${index}`);
 }
 
 /**

@@ -61,6 +61,8 @@ const RETRIES = 0.85;
 const REPEATS = 0.05;
 /** One of so many events has a plain idempotency key, as a webhook has. The others have numbered ones. */
 const PLAIN_EVERY = 3;
+/** One of so many events comes with the input from which a missing actor is created. */
+const INPUT_EVERY = 2;
 
 /** Clients that name each event and repeat it at any node, as `actorum/client` does. */
 class ActorClients implements Clients {
@@ -103,16 +105,14 @@ class ActorClients implements Clients {
       : { clientId: `c${client}`, number: this.#eventCount, ackedBelow: this.#eventCount };
     const name = formatKey(scopeToTarget(idempotencyKey, key));
     const value: Sent = { event: fromJson(plainText(event)), name, isPlain };
+    const { codec, environment } = this.#scenario.types;
+    const input = this.#eventCount % INPUT_EVERY === 0 && {
+      input: codec.encode(environment.defaultInput(key, null), String),
+    };
     const request =
       event === CREATE
         ? { type: 'create', actor, id, idempotencyKey }
-        : {
-            type: 'send',
-            actor,
-            id,
-            idempotencyKey,
-            event: this.#scenario.types.codec.encode(event, String),
-          };
+        : { type: 'send', actor, id, idempotencyKey, event: codec.encode(event, String), ...input };
     return { node, operation: { f: 'send', key, value }, request };
   }
 

@@ -10,6 +10,7 @@ const FILES = [
   'server/routes/actor-streams',
   'server/routes/repairs',
   'server/routes/idempotency-keys',
+  'server/routes/send-with-input',
   'server/routes/dead-letters',
   'server/deploys',
   'server/workflows',
