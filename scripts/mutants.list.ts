@@ -1063,6 +1063,41 @@ export const MUTANTS: readonly Mutant[] = [
     test: 'test/server/testing/simulator/actor-run.test.ts',
     title: 'no callback is suspended',
   },
+  // A retry waits for the delay that its error has named.
+  {
+    name: 'a named delay gets jitter',
+    file: 'src/server/actors/owner/invocations.ts',
+    search: 'namedDelayMs ?? jitter *',
+    replace: 'jitter * (namedDelayMs ?? 0) || jitter *',
+    test: 'test/server/testing/simulator/source-options.test.ts',
+    title: '',
+  },
+  {
+    name: 'a failover shortens a named delay',
+    file: 'src/server/actors/owner/invocations.ts',
+    search: 'source.namesDelays ? Infinity :',
+    replace: 'false ? Infinity :',
+    test: 'test/server/testing/simulator/source-options.test.ts',
+    title: '',
+  },
+  // A concurrency key stays within its limit.
+  {
+    name: 'a key that waits exceeds its limit',
+    file: 'src/server/actors/owner/slots.ts',
+    search: 'waiting.size === 0 || !isBelowLimit(source, keyQueue)',
+    replace: 'waiting.size === 0',
+    test: 'test/server/testing/simulator/source-options.test.ts',
+    title: '',
+  },
+  // Creation and event are one commit.
+  {
+    name: 'an actor is created without its event',
+    file: 'src/server/actors/step/step.ts',
+    search: 'if (!isCreation(cause)) {',
+    replace: "if (!isCreation(cause) && (stored !== null || !('input' in cause))) {",
+    test: 'test/server/testing/simulator/source-options.test.ts',
+    title: '',
+  },
   // All open work runs again soon after the last fault.
   {
     name: 'callbacks do not start again in a new executor',

@@ -49,6 +49,31 @@ async function serve(t: AnyStateMachine, options?: NodeOptions) {
   return { ...nodes, actor, reaches };
 }
 
+it('the limits of concurrency keys and a named delay outlast a restart', async () => {
+  const started: string[] = [];
+  const work = fromPromise(({ input: { tenant } }: Any) => {
+    started.push(tenant);
+    return tenant === 'limited' ? Promise.reject({ retryAfterMs: 40 * 86_400_000 }) : new Promise(() => {});
+  });
+  const options = {
+    concurrency: 2,
+    concurrencyKey: ({ tenant }: Any) => tenant,
+    retries: 1,
+    maxBackoffMs: 1,
+    backoffMs: ({ retryAfterMs }: Any) => retryAfterMs,
+  };
+  const tenants = ['limited', ...Array(5).fill('large'), 'small'];
+  const entry = tenants.map((tenant, id) => spawnChild('work', { id: `${id}`, input: { tenant } }));
+  const { actor, restart } = await serve(machine({ meta: { sources: { work: options } }, entry }, { work }));
+  const readRetry = async () => (await actor.getSnapshot())?.invocations[0]?.retryAt;
+  await expect.poll(readRetry, PATIENT).toBeGreaterThan(Date.now() + 39 * 86_400_000);
+  expect(started.splice(0)).toEqual(['limited', 'large', 'large', 'small']);
+  const retryAt = await readRetry();
+  await restart();
+  await expect.poll(() => started.toSorted(), PATIENT).toEqual(['large', 'large', 'small']);
+  expect(await readRetry()).toBe(retryAt);
+});
+
 describe('stored children', () => {
   it('a finished child is migrated once, although older code has run in between', async () => {
     const paid = { id: 'payment', initial: 'paid', states: { paid: { type: 'final' } } };

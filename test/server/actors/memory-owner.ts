@@ -54,6 +54,7 @@ export class MemoryOwner {
   /** How long the store takes to load an actor. */
   loadMs = 1;
   types!: ActorTypes;
+  executor!: Executor;
   #owner: Owner | null = null;
   readonly #schedule = new Schedule();
   readonly #requests = new Map<string, NonNullable<Loaded['storedResult']>>();
@@ -189,9 +190,10 @@ export class MemoryOwner {
       isAwake = false;
       owner.work();
     };
+    this.executor = this.#startExecutor(timers);
     const owner = new Owner(this.#storeOf(epoch), {
       types: this.types,
-      executor: this.#startExecutor(timers),
+      executor: this.executor,
       timers,
       wallMs: () => this.wallMs,
       wake() {

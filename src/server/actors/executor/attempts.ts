@@ -4,8 +4,14 @@ import type { ActorType } from '../model/actor-types.ts';
 import { Capture } from '../model/capture.ts';
 import { ChildIndex } from '../model/details.ts';
 import type { InvocationResult } from '../model/environment.ts';
-import { parseDetails, splitName } from '../model/record.ts';
-import type { Source } from '../model/sources.ts';
+import { type ChildRecord, parseDetails, splitName } from '../model/record.ts';
+import {
+  computeConcurrencyKey,
+  computeNamedDelayMs,
+  type DefinedSource,
+  describeSource,
+  type SlotRequest,
+} from '../model/sources.ts';
 import { describeError } from '../model/values.ts';
 import * as xstate from '../model/xstate-internals.ts';
 import type { AttemptOutcome, TracedAttempt } from '../step/actor-monitor.ts';
@@ -43,7 +49,7 @@ type EarlyEvents = Pick<InvocationUpdate, 'rows'> & { readonly events: Capture<A
 type Attempt = {
   readonly order: Omit<AttemptOrder, 'row'>;
   readonly actor: InvokingActor;
-  readonly source: Source;
+  readonly source: DefinedSource;
   readonly traced: TracedAttempt | undefined;
   work?: xstate.Work;
   /** The outcome of the attempt, or undefined while it is running. */
@@ -103,6 +109,26 @@ export class Attempts {
       actor.failedCallbacks.delete(key);
     }
     if (!isInvoking) this.#actors.delete(name);
+  }
+
+  /** Returns what the node needs to give these invocations of a row their slots, by invocation key. */
+  requestSlots(name: string, row: ActorRow, invocations: readonly ChildRecord[]): Map<string, SlotRequest> {
+    const { types, sandbox, wallMs } = this.#deps;
+    const children = ChildIndex.of(parseDetails(row, name));
+    let live: LiveActor | undefined;
+    const request = (child: ChildRecord): SlotRequest => {
+      const defined = types.findSource(name, children, child);
+      const source = describeSource(defined);
+      if (!source.isKeyed) return { source };
+      try {
+        live ??= this.#copyActor(name, row, { ...createIdleContext(wallMs()), chargeTo: sandbox.chargeTo });
+        const loaded = live.loadChild(child.key)!;
+        return { source, concurrencyKey: live.runAs('user', () => this.#computeKey(defined, loaded)) };
+      } catch (error) {
+        return { source, keyProblem: describeError(error).slice(0, MAX_ERROR_LENGTH) };
+      }
+    };
+    return new Map(invocations.map((child) => [child.key, request(child)]));
   }
 
   start({ row, ...order }: AttemptOrder): void {
@@ -204,14 +230,20 @@ export class Attempts {
       );
     };
     const type = types.get(splitName(name)[0])!;
-    const live = new LiveActor(types, type, name, { ...context, sendLater });
+    let live: LiveActor;
     let loaded: LiveChild | undefined;
     try {
-      bindActorToRow(live, this.#upgradeRow(type, name, row));
+      live = this.#copyActor(name, row, { ...context, sendLater });
       loaded = live.loadChild(child.key);
+      if (loaded !== undefined && order.keyProblem !== undefined) {
+        // The node has only the text of the error. The function throws it again, unless it is not pure.
+        this.#computeKey(source, loaded);
+        throw new Error(order.keyProblem);
+      }
     } catch (error) {
-      // The actor cannot be loaded, so retrying is pointless. The step that receives this error will log the problem.
+      // The actor cannot be loaded, or the invocation has no concurrency key, so retrying is pointless.
       attempt.outcome = 'rejected';
+      attempt.error = error;
       return this.#finish(attempt, { error });
     }
     if (loaded === undefined) return this.#deps.report({ type: 'settled', id: order.id, outcome: 'stopped' });
@@ -238,6 +270,21 @@ export class Attempts {
     if (outcome !== undefined) return;
     const event = actor.progress.encode(emitted, this.#deps.nowMs());
     if (event !== null) this.#deps.report({ type: 'progress', id: order.id, event });
+  }
+
+  /** Returns a private in-memory copy of an actor, which loads each of its parts on first use. */
+  #copyActor(name: string, row: ActorRow, context: StepContext): LiveActor {
+    const { types } = this.#deps;
+    const type = types.get(splitName(name)[0])!;
+    const live = new LiveActor(types, type, name, context);
+    bindActorToRow(live, this.#upgradeRow(type, name, row));
+    return live;
+  }
+
+  #computeKey(source: DefinedSource, { actor }: LiveChild): string {
+    const { types, wallMs } = this.#deps;
+    const compute = () => computeConcurrencyKey(source, xstate.snapshotOf(actor).input);
+    return types.environment.runStep(wallMs(), () => actor.sessionId, compute);
   }
 
   #upgradeRow(type: ActorType, name: string, row: ActorRow): ActorRow {
@@ -278,11 +325,32 @@ export class Attempts {
         const error = captured.restore();
         if (source.retryIf !== undefined && !source.retryIf(error)) return this.#finish(attempt, { error });
         const retriedError = describeError(error).slice(0, MAX_ERROR_LENGTH);
-        this.#deps.report({ type: 'settled', id: order.id, outcome: failure, retriedError });
+        const delayMs = this.#findNamedDelayMs(attempt, error);
+        this.#deps.report({ type: 'settled', id: order.id, outcome: failure, retriedError, delayMs });
       } catch (error) {
         this.#finish(attempt, { error });
       }
     });
+  }
+
+  /** Returns the delay that the source's `backoffMs` names for an error, or undefined for the usual back-off. */
+  #findNamedDelayMs(
+    { order: { name, child, invocation }, source }: Attempt,
+    error: unknown,
+  ): number | undefined {
+    const { types, wallMs } = this.#deps;
+    const number = (invocation.failures ?? 0) + 1;
+    try {
+      const compute = () => computeNamedDelayMs(source, error, number);
+      return types.environment.runStep(wallMs(), () => `${child.key} ${number}`, compute);
+    } catch (problem) {
+      const reason = describeError(problem).slice(0, MAX_ERROR_LENGTH);
+      this.#reportProblem(
+        name,
+        `uses the usual backoff, because backoffMs of ${source.name} fails: ${reason}`,
+      );
+      return undefined;
+    }
   }
 
   #finish(attempt: Attempt, result: InvocationResult): void {

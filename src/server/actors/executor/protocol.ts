@@ -2,7 +2,7 @@ import type { AnyEventObject } from 'xstate';
 import type { JsonText } from '../../../../machines/json.ts';
 import type { ActorChange, ActorRow, RowDelta } from '../../wire/actor-changes.ts';
 import type { ChildRecord, Invocation } from '../model/record.ts';
-import type { Source } from '../model/sources.ts';
+import type { SlotRequest } from '../model/sources.ts';
 import type { AttemptOutcome } from '../step/actor-monitor.ts';
 import type { Address } from '../step/live-actor.ts';
 import type { StepResult } from '../step/result.ts';
@@ -67,8 +67,8 @@ export type StepReport = StepResult & {
   readonly earlierEvents?: readonly (AnyEventObject | null)[];
   /** The step's trigger as JSON, for the history checker. Set only in simulations and tests. */
   recordedCause?: string;
-  /** The logic name and retry options of each invocation that the node may not know yet, by invocation key. */
-  sources?: ReadonlyMap<string, Source>;
+  /** The source and concurrency key of each invocation that the node may not know yet, by invocation key. */
+  sources?: ReadonlyMap<string, SlotRequest>;
   /** Set if running invocations need this step's result. The executor keeps it until `follow` or `discard`. */
   isRetained?: true;
 };
@@ -87,6 +87,8 @@ export type AttemptOrder = {
   readonly row: ActorRow;
   readonly child: ChildRecord;
   readonly invocation: Invocation;
+  /** @see SlotRequest.keyProblem */
+  readonly keyProblem?: string | undefined;
 };
 
 /** The argument of the executor call `show`, which loads and migrates an actor in memory for a read. */
@@ -134,6 +136,8 @@ export type ActorReport =
       readonly id: number;
       readonly outcome: AttemptOutcome;
       readonly retriedError?: string;
+      /** The delay before that retry, if the source's `backoffMs` has named one. */
+      readonly delayMs?: number | undefined;
     };
 
 /**

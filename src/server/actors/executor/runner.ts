@@ -299,7 +299,8 @@ export class Runner {
     if (row !== null && 'row' in result) report.delta = diffRows(row, result.row);
     const { row: after = row } = writesOf(result);
     // Reporting `sources` lets the node start invocations. Reindexing must not: the actor may not be recovered yet.
-    if (after?.needsRecovery && cause.type !== 'index')
+    // A step with a fault must not either, because a `concurrencyKey` may be its cause.
+    if (after?.needsRecovery && cause.type !== 'index' && order.fault === null)
       report.sources = this.#findSources(name, isInvoking ? row : null, after);
     if (forInvocations !== undefined) {
       this.#retainedResults.set(order.id, forInvocations);
@@ -321,16 +322,10 @@ export class Runner {
       before?.summary.status === 'active' ? parseDetails(before, name) : {},
     );
     const isSameCode = before !== null && parseDetails(before, name).code === this.#deps.types.fingerprint;
-    const children = ChildIndex.of(parseDetails(after, name));
     const invocations = listInvocations(after, name);
     // New children are stored last. After a deploy, an old child may have become an invocation.
     const firstNew = isSameCode ? invocations.findLastIndex(({ key }) => previousChildren.get(key)) + 1 : 0;
-    return new Map(
-      invocations.slice(firstNew).map((child) => {
-        const { retryIf: _, ...source } = this.#deps.types.findSource(name, children, child);
-        return [child.key, source];
-      }),
-    );
+    return this.#attempts.requestSlots(name, after, invocations.slice(firstNew));
   }
 
   #runCall({ id, method, argument }: Extract<Command, { type: 'call' }>): void {

@@ -13,7 +13,7 @@ import { type Indexes, type IndexFunction, readIndexes } from './indexes.ts';
 import { buildChain, isLaterVersion, type Migrate, type MigrationChain } from './migration.ts';
 import { type ChildRecord, nameOf, splitName } from './record.ts';
 import { readSchemas, type Schemas } from './schemas.ts';
-import { checkSources, type Source, type SourceOptions } from './sources.ts';
+import { checkSources, type DefinedSource, type SourceOptions } from './sources.ts';
 import { Codec, type StoredClass } from './values.ts';
 import {
   findInvokedLogic,
@@ -32,7 +32,7 @@ import {
  * meta: { migrate: ({ value, context }) => ({ value, context: { ...context, tip: 0 } }) } satisfies DurableMeta
  */
 export type DurableMeta = {
-  /** With `explicit`, sending an event to an unknown id fails instead of creating the actor. Default: `implicit`. */
+  /** With `explicit`, an event without an `input` for an unknown id fails, and creates no actor. Default: `implicit`. */
   readonly creation?: 'implicit' | 'explicit';
   /** Whether clients may send `xstate.route`, which enters any state that has a `route`. Default: false. */
   readonly allowRoutes?: boolean;
@@ -140,7 +140,7 @@ export class ActorTypes {
    */
   readonly fingerprint: number;
   readonly #types = new Map<string, ActorType>();
-  readonly #sources = new Map<AnyStateMachine | undefined, Map<string, Source>>();
+  readonly #sources = new Map<AnyStateMachine | undefined, Map<string, DefinedSource>>();
   readonly #inlineLogics = new WeakMap<AnyStateMachine, ReadonlyMap<string, AnyActorLogic>>();
 
   /**
@@ -223,10 +223,10 @@ export class ActorTypes {
   }
 
   /**
-   * Returns the `Source` (logic name and retry options) for a stored invocation. If the current machine no longer
+   * Returns the source (logic name and retry options) for a stored invocation. If the current machine no longer
    * defines that logic, the result has no options set.
    */
-  findSource(actor: string, children: ChildIndex, child: ChildRecord): Source {
+  findSource(actor: string, children: ChildIndex, child: ChildRecord): DefinedSource {
     const kind = child.invocation?.kind;
     const [type] = splitName(actor);
     const root = this.get(type)?.machine;
@@ -241,7 +241,7 @@ export class ActorTypes {
     };
     const machine = findParentMachine(child);
     const name = child.src.startsWith(INLINE_INVOKE) ? child.id : child.src;
-    const sourcesOfMachine = this.#sources.get(machine) ?? new Map<string, Source>();
+    const sourcesOfMachine = this.#sources.get(machine) ?? new Map<string, DefinedSource>();
     const isPromise = kind === 'promise';
     const source = sourcesOfMachine.get(`${kind} ${name}`) ?? {
       ...(isPromise && (machine?.config.meta as DurableMeta | undefined)?.sources?.[name]),

@@ -1,5 +1,4 @@
-import type { AnyActorLogic, AnyStateMachine } from 'xstate';
-import { DueQueue } from '../../../util/due-queue.ts';
+import type { AnyActorLogic, AnyEventObject, AnyStateMachine } from 'xstate';
 import { inWords, UsageError } from '../../../util/usage.ts';
 import { isFields } from '../../../wire/values.ts';
 import { detectInvocationKind } from './xstate-internals.ts';
@@ -18,6 +17,14 @@ export type SourceOptions = {
    */
   readonly concurrency?: number;
   /**
+   * Returns the group of an invocation, such as its tenant. `concurrency` then counts for each key, and the keys take
+   * turns for the source's slots. The function must be pure. If it throws, the invocation fails with that error.
+   *
+   * @example
+   * { concurrency: 2, concurrencyKey: (input) => input.tenant }
+   */
+  readonly concurrencyKey?: (input: AnyEventObject['input']) => string;
+  /**
    * The time limit per attempt. On timeout, the attempt's `signal` is aborted and it fails with a `TimeoutError`.
    * Default: no limit.
    */
@@ -29,16 +36,20 @@ export type SourceOptions = {
   /**
    * The delay before the first retry. It doubles after each failure, and jitter shortens it by up to half. Default:
    * 1000.
+   *
+   * A function gets the error and the number of the failed attempt, from 1. Its result is the delay, without doubling,
+   * jitter or `maxBackoffMs`. With `undefined`, the default applies.
+   *
+   * @example
+   * { retries: 5, backoffMs: (error) => error.retryAfterMs }
    */
-  readonly backoffMs?: number;
-  /** The upper limit on the delay between retries. Default: 60,000, or `backoffMs` if that is larger. */
+  readonly backoffMs?: number | ((error: AnyEventObject['error'], attempt: number) => number | undefined);
+  /** The upper limit on a delay that doubles. Default: 60,000, or `backoffMs` if that is larger. */
   readonly maxBackoffMs?: number;
 };
 
-/**
- * An actor logic that a machine invokes or spawns, with its options. All invocations of that logic share one `Source`.
- */
-export type Source = SourceOptions & {
+/** An actor logic that a machine invokes or spawns, with its options. Only the executor has it. */
+export type DefinedSource = SourceOptions & {
   /** The source's name in the form `machine/logic`, such as `order/charge`. */
   readonly name: string;
   /**
@@ -48,11 +59,30 @@ export type Source = SourceOptions & {
   readonly isPromise: boolean;
 };
 
+/** A `DefinedSource` as the node has it, without the user's functions. All invocations of a logic share one `Source`. */
+export type Source = Omit<DefinedSource, 'retryIf' | 'concurrencyKey' | 'backoffMs'> & {
+  readonly backoffMs?: number | undefined;
+  /** Set if the source has a `concurrencyKey`. */
+  readonly isKeyed?: true;
+  /** Set if its `backoffMs` is a function. */
+  readonly namesDelays?: true;
+};
+
+/** What the node needs to know to give an invocation a slot. It is not stored: each owner asks its executor. */
+export type SlotRequest = {
+  readonly source: Source;
+  readonly concurrencyKey?: string | undefined;
+  /** The error of `concurrencyKey`, as text. The invocation's attempt then fails, and its logic does not start. */
+  readonly keyProblem?: string | undefined;
+};
+
 /** The default limit on the number of invoked promises that a node runs concurrently. Further promises wait. */
 export const MAX_PROMISES = 1024;
 
 /** The maximum delay that `setTimeout` supports. Node.js fires a timer with a longer delay immediately. */
 const MAX_TIMEOUT_MS = 2 ** 31 - 1;
+/** The longest delay that a `backoffMs` function may name: ten years. */
+const MAX_NAMED_DELAY_MS = 3650 * 86_400_000;
 const isIntegerFrom = (value: unknown, min: number) => Number.isInteger(value) && (value as number) >= min;
 const DURATION_CHECK = [
   (value: unknown) => typeof value === 'number' && value >= 1 && value <= MAX_TIMEOUT_MS,
@@ -62,10 +92,14 @@ const OPTION_CHECKS: {
   readonly [Name in keyof SourceOptions]-?: readonly [(value: unknown) => boolean, string];
 } = {
   concurrency: [(value) => isIntegerFrom(value, 1), 'a whole number from 1'],
+  concurrencyKey: [(value) => typeof value === 'function', 'a function that gets the input'],
   timeoutMs: DURATION_CHECK,
   retries: [(value) => isIntegerFrom(value, 0) || value === Infinity, 'a whole number from 0, or Infinity'],
   retryIf: [(value) => typeof value === 'function', 'a function that gets the error'],
-  backoffMs: DURATION_CHECK,
+  backoffMs: [
+    (value) => typeof value === 'function' || DURATION_CHECK[0](value),
+    `${DURATION_CHECK[1]}, or a function that gets the error`,
+  ],
   maxBackoffMs: DURATION_CHECK,
 };
 
@@ -109,136 +143,52 @@ export function checkSources(
   }
 }
 
-/** Returns the exponential back-off delay, before jitter, after the given number of failed attempts. */
-export function computeBackoffMs(
-  { backoffMs = 1000, maxBackoffMs }: SourceOptions,
-  failures: number,
-): number {
+/** Returns the usual, exponential back-off delay, before jitter, after the given number of failed attempts. */
+export function computeBackoffMs({ backoffMs = 1000, maxBackoffMs }: Source, failures: number): number {
   return Math.min(maxBackoffMs ?? Math.max(60_000, backoffMs), backoffMs * 2 ** (failures - 1));
 }
 
-/** The running count and the wait queue for the invocations of one actor logic. */
-type SourceQueue<T> = {
-  readonly source: Source;
-  running: number;
-  readonly waiting: Set<T>;
-  /** The waiting items, oldest first. Deletion is lazy: an item that is no longer in `waiting` is skipped later. */
-  readonly order: DueQueue<T>;
-};
+/** Converts a source's options to plain data for the node. Flags take the place of the user's functions. */
+export function describeSource(defined: DefinedSource): Source {
+  const { retryIf: _, concurrencyKey, backoffMs, ...plain } = defined;
+  const source: Source = concurrencyKey === undefined ? plain : { ...plain, isKeyed: true };
+  return typeof backoffMs === 'function' ? { ...source, namesDelays: true } : { ...source, backoffMs };
+}
 
 /**
- * Divides a fixed number of concurrency slots among sources, i.e. invoked actor logics (the bulkhead pattern). A source
- * with no explicit `concurrency` gets another slot only if it holds fewer slots than are still free. Even a very slow
- * source therefore uses at most half of the slots that the other sources are not using. See Choudhury and Hahne,
- * "Dynamic queue length thresholds for shared-memory packet switches", 1998 (with α = 1).
+ * Calls a source's `concurrencyKey`. A number is accepted as well, because it has an unambiguous text.
+ * @throws what the function throws, or a TypeError if it returns no key
  */
-export class Slots<T extends { readonly source: Source }> {
-  readonly #queues = new Map<Source, SourceQueue<T>>();
-  /** The queues that have waiting items, in round-robin order: the most recently served one is last. */
-  readonly #waitingQueues = new Set<SourceQueue<T>>();
-  readonly #totalSlots: number;
-  readonly #limitOf: (source: Source) => number;
-  #runningPromises = 0;
-  #runningCallbacks = 0;
+export function computeConcurrencyKey(source: DefinedSource, input: unknown): string {
+  const key: unknown = source.concurrencyKey!(input);
+  if (typeof key === 'string' || typeof key === 'bigint' || Number.isFinite(key)) return String(key);
+  throw new TypeError(
+    `concurrencyKey of ${source.name} returned ${describeResult(key)}; it must return a string`,
+  );
+}
 
-  /**
-   * @param total the number of slots for promises
-   * @param limitOf returns a temporary limit on all promises, or on all other invocations, depending on the source
-   */
-  constructor(total: number, limitOf: (source: Source) => number) {
-    this.#totalSlots = total;
-    this.#limitOf = limitOf;
-  }
+/**
+ * Calls a source's `backoffMs`, if that is a function.
+ * @returns the delay that it names, or undefined for the usual back-off
+ * @throws what the function throws, or a TypeError if it returns no valid delay
+ */
+export function computeNamedDelayMs(
+  { backoffMs }: DefinedSource,
+  error: unknown,
+  attempt: number,
+): number | undefined {
+  const ms: unknown = typeof backoffMs === 'function' ? backoffMs(error, attempt) : undefined;
+  if (ms === undefined || (typeof ms === 'number' && ms >= 0 && ms <= MAX_NAMED_DELAY_MS)) return ms;
+  const allowed = `milliseconds from 0 to ${MAX_NAMED_DELAY_MS}, or undefined`;
+  throw new TypeError(`it returned ${describeResult(ms)}; it must return ${allowed}`);
+}
 
-  /** Whether an item waits while its temporary limit is reached. */
-  get isThrottled(): boolean {
-    return [...this.#waitingQueues].some(({ source }) => this.#isAtLimit(source));
-  }
-
-  /** Every source that has ever requested a slot. */
-  get sources(): readonly Source[] {
-    return [...this.#queues.keys()];
-  }
-
-  /**
-   * Tries to acquire a slot immediately. Returns false if the source is at its limit or already has promises waiting.
-   */
-  take(source: Source): boolean {
-    const queue = this.#getQueue(source);
-    if ((source.isPromise && queue.waiting.size > 0) || !this.#hasCapacity(queue)) return false;
-    this.#addRunning(queue, 1);
-    return true;
-  }
-
-  release(source: Source): void {
-    this.#addRunning(this.#getQueue(source), -1);
-  }
-
-  /**
-   * Adds an item to its source's wait queue.
-   * @param sinceMs the time at which the item started waiting. Each queue is served oldest first
-   */
-  enqueue(item: T, sinceMs: number): void {
-    const queue = this.#getQueue(item.source);
-    queue.waiting.add(item);
-    queue.order.add(sinceMs, item);
-    this.#waitingQueues.add(queue);
-  }
-
-  /** Removes an item from its wait queue, if present. The item must not be enqueued again. */
-  remove(item: T): void {
-    const queue = this.#getQueue(item.source);
-    if (!queue.waiting.delete(item)) return;
-    if (queue.waiting.size === 0) this.#waitingQueues.delete(queue);
-    if (queue.order.size > 2 * queue.waiting.size) queue.order.retain((queued) => queue.waiting.has(queued));
-  }
-
-  /**
-   * Acquires a slot for the next waiting item and returns that item, or undefined if none can start. Sources are served
-   * round-robin, except that among promise sources, the one holding the fewest slots goes first.
-   * @param isReady reports whether the item at the head of a queue may start now
-   */
-  next(isReady: (item: T) => boolean): T | undefined {
-    let best: SourceQueue<T> | undefined;
-    for (const queue of this.#waitingQueues) {
-      while (!queue.waiting.has(queue.order.first!)) queue.order.takeFirst();
-      if (!this.#hasCapacity(queue) || !isReady(queue.order.first!)) continue;
-      const competes = best?.source.isPromise && queue.source.isPromise;
-      if (best === undefined || (competes && queue.running < best.running)) best = queue;
-    }
-    if (best === undefined) return undefined;
-    const item = best.order.takeFirst()!;
-    best.waiting.delete(item);
-    this.#waitingQueues.delete(best);
-    if (best.waiting.size > 0) this.#waitingQueues.add(best);
-    this.#addRunning(best, 1);
-    return item;
-  }
-
-  #hasCapacity({ source, running }: SourceQueue<T>): boolean {
-    if (this.#isAtLimit(source)) return false;
-    const free = this.#totalSlots - this.#runningPromises;
-    return !source.isPromise || (free > 0 && running < (source.concurrency ?? free));
-  }
-
-  #isAtLimit(source: Source): boolean {
-    return (source.isPromise ? this.#runningPromises : this.#runningCallbacks) >= this.#limitOf(source);
-  }
-
-  #addRunning(queue: SourceQueue<T>, change: number): void {
-    queue.running += change;
-    if (queue.source.isPromise) this.#runningPromises += change;
-    else this.#runningCallbacks += change;
-  }
-
-  #getQueue(source: Source): SourceQueue<T> {
-    const queue = this.#queues.get(source) ?? {
-      source,
-      running: 0,
-      waiting: new Set(),
-      order: new DueQueue(),
-    };
-    this.#queues.set(source, queue);
-    return queue;
-  }
+/** Names the invalid result of a user's function for an error. */
+function describeResult(result: unknown): string {
+  if (typeof result === 'string') return JSON.stringify(result.slice(0, 100));
+  if (Object(result) !== result) return String(result);
+  if (!(result instanceof Promise)) return typeof result === 'function' ? 'a function' : 'an object';
+  // No caller awaits this promise, so its rejection would end a process that runs the machines itself.
+  result.catch(() => {});
+  return 'a promise';
 }

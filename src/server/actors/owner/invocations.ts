@@ -6,11 +6,12 @@ import { hash } from '../../../util/hash.ts';
 import type { ActorRow } from '../../wire/actor-changes.ts';
 import type { ActorReport, StepReport } from '../executor/protocol.ts';
 import { type ChildRecord, type Invocation, listInvocations } from '../model/record.ts';
-import { computeBackoffMs, MAX_PROMISES, Slots, type Source } from '../model/sources.ts';
+import { computeBackoffMs, MAX_PROMISES, type SlotRequest, type Source } from '../model/sources.ts';
 import type { AttemptOutcome } from '../step/actor-monitor.ts';
 import { type Edit, formatName } from '../step/step.ts';
 import { CrashPolicy } from './crash-policy.ts';
 import type { Backlog, OwnerDependencies } from './ports.ts';
+import { Slots } from './slots.ts';
 import { type Handover, type RunningPromise, WindDown } from './wind-down.ts';
 
 type InvocationsDependencies = OwnerDependencies & {
@@ -30,10 +31,9 @@ type InvokingActor = {
   /** The number of commits that `follow` has seen. */
   commits: number;
 };
-type OpenInvocation = {
+type OpenInvocation = SlotRequest & {
   readonly actor: InvokingActor;
   readonly child: ChildRecord;
-  readonly source: Source;
   /** The invocation's latest progress record, which may not be committed yet. */
   invocation: Invocation;
   /**
@@ -215,9 +215,9 @@ export class Invocations {
     this.#dispatch();
     for (const child of unstarted) {
       const open = actor.open.get(child.key);
-      const source = sources?.get(child.key);
-      // `source` is missing if the row was written without a step. The actor's recovery step adds the invocation later.
-      if (open === undefined && source !== undefined) this.#addInvocation(actor, child, row!, source);
+      const request = sources?.get(child.key);
+      // It is missing if the row was written without a step. The actor's recovery step adds the invocation later.
+      if (open === undefined && request !== undefined) this.#addInvocation(actor, child, row!, request);
       else if (open?.phase === 'starting' && isSameAttempt(open.invocation, child.invocation))
         this.#start(open, row!);
     }
@@ -259,11 +259,14 @@ export class Invocations {
     this.#deps.publishProgress?.({ name: actor.name, index: actor.index, key, mark: open.mark, event });
   }
 
-  onSettled({ id, outcome, retriedError }: Extract<ActorReport, { type: 'settled' }>): void {
+  onSettled({ id, outcome, retriedError, delayMs }: Extract<ActorReport, { type: 'settled' }>): void {
     const open = this.#running.get(id);
     if (open === undefined) return;
     this.#endAttempt(open, outcome);
-    if (retriedError !== undefined && !this.#deps.executor.isDraining) this.#retry(open, retriedError);
+    // A shutdown may have caused the failure, so it counts as no retry. The next owner still keeps a named delay.
+    if (retriedError !== undefined && !this.#deps.executor.isDraining)
+      this.#retry(open, retriedError, delayMs);
+    else if (delayMs !== undefined) this.#postpone(open, delayMs, { error: retriedError });
     this.#dispatch();
   }
 
@@ -389,7 +392,7 @@ export class Invocations {
     actor: InvokingActor,
     child: ChildRecord & { invocation: Invocation },
     row: ActorRow,
-    reported: Source,
+    { source: reported, concurrencyKey, keyProblem }: SlotRequest,
   ): void {
     const { epochOf, holds, wallMs, submit, executor } = this.#deps;
     const sourceKey = JSON.stringify(reported);
@@ -403,6 +406,8 @@ export class Invocations {
       actor,
       child,
       source,
+      concurrencyKey,
+      keyProblem,
       invocation,
       phase: 'waiting',
       seenInCommit: actor.commits,
@@ -417,11 +422,13 @@ export class Invocations {
     const { attempts, failures = 0, retryMs, isWaiting, sinceMs } = invocation;
     if (invocation.epoch === epochOf(actor.name) && !isWaiting) {
       const mayStart = !this.#isStopping && holds(actor.name) && !this.#mustWait(open);
-      if (mayStart && this.#slots.take(source)) return this.#start(open, row);
+      if (mayStart && this.#slots.take(open)) return this.#start(open, row);
       this.#updateInvocation(open, { attempts: attempts - 1, isWaiting: true });
     } else if (retryMs !== undefined) {
-      // Cap the wait at one full back-off period, in case the previous owner's clock was ahead of ours.
-      return this.#backOff(open, Math.min(retryMs - wallMs(), computeBackoffMs(source, failures)));
+      // Cap the wait at one full back-off period, in case the previous owner's clock was ahead of ours. A named delay
+      // can have any length.
+      const longestMs = source.namesDelays ? Infinity : computeBackoffMs(source, failures);
+      return this.#backOff(open, Math.min(retryMs - wallMs(), longestMs));
     } else if (countCrashes(invocation) >= MAX_CRASHES) {
       const reason = `${formatName(actor.name)} fails in "${child.id}": ${MAX_CRASHES} owners crashed soon after starting it, so it may kill its process`;
       return submit(actor.name, { type: 'suspend', reason, source: 'invocations' });
@@ -438,16 +445,16 @@ export class Invocations {
       if (open === undefined) break;
       const { actor, invocation } = open;
       if (!holds(actor.name)) {
-        this.#slots.release(open.source);
+        this.#slots.release(open);
         continue;
       }
       if (this.#mustWait(open)) {
-        this.#slots.release(open.source);
+        this.#slots.release(open);
         this.#parked.add(open);
         continue;
       }
       if (this.#probationWeight + probationWeight(invocation) > PROBATION.capacity) {
-        this.#slots.release(open.source);
+        this.#slots.release(open);
         this.#addSuspect(open);
         continue;
       }
@@ -529,7 +536,7 @@ export class Invocations {
   /** Starts an invocation. The attempt must already be committed and hold a concurrency slot. */
   #start(open: OpenInvocation, row: ActorRow): void {
     const { timers, types, wallMs, executor, epochOf } = this.#deps;
-    const { actor, child, invocation } = open;
+    const { actor, child, invocation, keyProblem } = open;
     const { name } = actor;
     const id = executor.createId();
     const epoch = epochOf(name);
@@ -542,7 +549,7 @@ export class Invocations {
     this.#resuming.delete(open);
     types.environment.onAttempt(name, child.key);
     const token = `${epoch}-${id.toString(36)}`;
-    executor.send({ type: 'start', attempt: { id, name, epoch, token, row, child, invocation } });
+    executor.send({ type: 'start', attempt: { id, name, epoch, token, row, child, invocation, keyProblem } });
     if (invocation.crashes === undefined) return;
     const timer = `probation ${child.key}`;
     const survive = () => this.#markSurvived(open);
@@ -555,18 +562,24 @@ export class Invocations {
     });
   }
 
-  #retry(open: OpenInvocation, error: string): void {
+  #retry(open: OpenInvocation, error: string, namedDelayMs: number | undefined): void {
     const failures = (open.invocation.failures ?? 0) + 1;
     // Add jitter so that invocations that failed together do not all retry at once.
     const jitter = 0.5 + ((hash(failures, open.child.key) >>> 8) % 1000) / 2000;
-    const ms = Math.ceil(
-      this.#deps.types.environment.scaleDelay(jitter * computeBackoffMs(open.source, failures)),
-    );
-    const retryMs = this.#deps.wallMs() + ms;
     this.#deps.measure?.({ kind: 'retry', source: open.source.name });
+    this.#postpone(open, namedDelayMs ?? jitter * computeBackoffMs(open.source, failures), {
+      failures,
+      error,
+    });
+  }
+
+  /** Stores when the next attempt is due, together with `change`, and waits until then. */
+  #postpone(open: OpenInvocation, delayMs: number, change: Partial<Invocation>): void {
+    const ms = Math.ceil(this.#deps.types.environment.scaleDelay(delayMs));
+    const retryMs = this.#deps.wallMs() + ms;
     this.#deps.timers.clear(`probation ${open.child.key}`);
     this.#endProbation(open);
-    this.#updateInvocation(open, { failures, error, retryMs, isWaiting: true, crashes: undefined });
+    this.#updateInvocation(open, { ...change, retryMs, isWaiting: true, crashes: undefined });
     this.#backOff(open, ms);
   }
 
@@ -589,7 +602,7 @@ export class Invocations {
     this.#resuming.delete(open);
     this.#parked.delete(open);
     if (phase === 'waiting') this.#slots.remove(open);
-    else if (phase !== 'ended') this.#slots.release(source);
+    else if (phase !== 'ended') this.#slots.release(open);
     if (attemptId === null) return;
     this.#running.delete(attemptId);
     executor.send({ type: 'stop', id: attemptId });

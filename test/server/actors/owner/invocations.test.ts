@@ -12,6 +12,7 @@ type Call = {
   readonly key: string;
   readonly source: string;
   readonly id: string;
+  readonly tenant: unknown;
   readonly signal: AbortSignal;
   readonly atMs: number;
   isOpen: boolean;
@@ -28,14 +29,15 @@ function services(
   const listeners: string[] = [];
   const service = (source: string) =>
     fromPromise(
-      ({ self, signal }) =>
+      ({ self, signal, input }) =>
         new Promise((resolve, reject) => {
           const end = (error?: unknown) => {
             call.isOpen = false;
             return error === undefined ? resolve(null) : reject(error);
           };
           const id = self.id.split('/')[1]!;
-          const call = { key: self.id, source, id, signal, atMs: owner.wallMs, isOpen: true, end };
+          const { tenant } = input as { tenant?: unknown };
+          const call = { key: self.id, source, id, tenant, signal, atMs: owner.wallMs, isOpen: true, end };
           signal.addEventListener('abort', () => end(signal.reason));
           calls.push(call);
         }),
@@ -48,7 +50,13 @@ function services(
   const names = Object.keys(actors);
   const keep = assign({ error: ({ event }) => `${event.error.name}: ${event.error.message}` });
   const calling = (src: string) => ({
-    invoke: { id: 'work', src, onDone: 'ok', onError: { target: 'failed', actions: keep } },
+    invoke: {
+      id: 'work',
+      src,
+      input: ({ event }: { event: object }) => event,
+      onDone: 'ok',
+      onError: { target: 'failed', actions: keep },
+    },
     on: { STOP: 'idle', TELL: { actions: ({ self }: never) => tell(self) } },
   });
   const machine = setup({ actors }).createMachine({
@@ -72,9 +80,9 @@ function services(
     open: (source?: string) => calls.filter((one) => one.isOpen && (source ?? one.source) === one.source),
     stored: (id: number | string) => listInvocations(owner.rows.get(`t/${id}`)?.[1] ?? null)[0]?.invocation,
     /** Lets further actors invoke a source. Their ids count up from 0. */
-    async invoke(type: string, actors = 1) {
+    async invoke(type: string, actors = 1, tenant?: unknown) {
       for (let i = 0; i < actors; i += 1)
-        owner.begin(`t/${count++}`, { type: 'send', event: `{"type":"${type}"}` });
+        owner.begin(`t/${count++}`, { type: 'send', event: JSON.stringify({ type, tenant }) });
       await owner.run(20);
     },
   };
@@ -159,6 +167,12 @@ describe('concurrency slots', () => {
         const sources = {
           a: { concurrency: 2, retries: 2, backoffMs: 20 },
           b: { concurrency: 9, timeoutMs: 70 },
+          c: {
+            concurrency: 1,
+            retries: 1,
+            backoffMs: () => 15,
+            concurrencyKey: ({ tenant }: Call) => `${tenant}`,
+          },
         };
         const { owner, calls, open, invoke } = services(sources, 5);
         let crashes = 0;
@@ -169,11 +183,12 @@ describe('concurrency slots', () => {
               ?.end(what === 'reject' ? 'no' : undefined);
           else if (what === 'STOP') owner.begin(`t/${n}`, { type: 'send', event: '{"type":"STOP"}' });
           else if (what === 'remove') owner.begin(`t/${n}`, { type: 'remove' });
-          else if (what !== 'crash') await invoke(what, n);
+          else if (what !== 'crash') await invoke(what, n, ms % 3);
           else if (++crashes < 5) owner.crash();
           await owner.run(ms % 2 === 0 ? ms : ms % 3);
           expect(open().length).toBeLessThanOrEqual(5);
           expect(open('a').length).toBeLessThanOrEqual(2);
+          expect(new Set(open('c').map(({ tenant }) => tenant)).size).toBe(open('c').length);
           expect(new Set(open().map(({ key }) => key)).size).toBe(open().length);
         }
         const unfinished = () => [...owner.rows.values()].flatMap(([, row]) => listInvocations(row));
@@ -190,6 +205,83 @@ describe('concurrency slots', () => {
       },
     );
     await fc.assert(property, { numRuns: SOAK ? 8 * MORE : 3 });
+  });
+});
+
+describe('concurrency keys', () => {
+  const concurrencyKey = ({ tenant }: { tenant: string }) => tenant;
+  const tenantsOf = (calls: readonly Call[]) => calls.map(({ tenant }) => tenant).join('');
+
+  it('have a limit each, also after a failover and a crash of the executor', async () => {
+    const { owner, open, invoke } = services({ a: { concurrency: 2, concurrencyKey } });
+    for (const [tenant, actors] of [
+      ['L', 40],
+      ['s', 1],
+      [7, 3],
+      ['', 1],
+    ] as const)
+      await invoke('a', actors, tenant);
+    const countOpen = () =>
+      ['L', 's', 7, ''].map((tenant) => open().filter((one) => one.tenant === tenant).length);
+    expect(countOpen()).toEqual([2, 1, 2, 1]);
+    await owner.failover();
+    expect(countOpen()).toEqual([2, 1, 2, 1]);
+    owner.endExecutor();
+    await owner.run(5000);
+    expect(countOpen()).toEqual([2, 1, 2, 1]);
+  });
+
+  it.each([2, undefined])("take turns for the source's slots, with concurrency %s", async (concurrency) => {
+    const { owner, calls, open, invoke } = services(
+      { a: { ...(concurrency && { concurrency }), concurrencyKey } },
+      4,
+    );
+    for (const [tenant, actors] of [
+      ['x', 6],
+      ['y', 3],
+      ['z', 1],
+    ] as const)
+      await invoke('a', actors, tenant);
+    await invoke('b', 1, '-');
+    expect(tenantsOf(open())).toBe('xx-');
+    open('b')[0]?.end();
+    while (open().length > 0) {
+      open()[0]?.end();
+      await owner.run(20);
+    }
+    expect(tenantsOf(calls)).toBe(concurrency === undefined ? 'xx-xyzxyxyx' : 'xx-yzxyxyxx');
+  });
+
+  it('apply to the invocations that wait when a deploy adds them', async () => {
+    const sources: { a: SourceOptions } = { a: { concurrency: 1 } };
+    const { owner, open, invoke } = services(sources);
+    for (const tenant of 'xxyy') await invoke('a', 1, tenant);
+    sources.a = { concurrency: 1, concurrencyKey };
+    await owner.failover(owner.types.get('t')!.machine);
+    expect(tenantsOf(open())).toBe('xy');
+  });
+
+  let throws = 0;
+  it.each([
+    ['throws', () => JSON.parse(''), 'SyntaxError: Unexpected end of JSON input'],
+    ['throws once', () => (throws++ === 0 ? JSON.parse('') : 'x'), 'Unexpected end of JSON input'],
+    [
+      'returns nothing',
+      () => {},
+      'TypeError: concurrencyKey of t/a returned undefined; it must return a string',
+    ],
+    ['is async', async () => JSON.parse(''), 'concurrencyKey of t/a returned a promise'],
+  ])('fail only their own invocation, without a retry, if the function %s', async (_, bad, error) => {
+    const keyOrFail = ({ tenant }: { tenant: string }) => (tenant === 'bad' ? bad() : tenant);
+    const { owner, calls, invoke } = services({
+      a: { concurrency: 1, retries: Infinity, concurrencyKey: keyOrFail },
+    });
+    for (const tenant of ['x', 'bad', 'y']) await invoke('a', 1, tenant);
+    expect(owner.readActor('t/1')).toMatchObject({
+      value: 'failed',
+      context: { error: expect.stringContaining(error) },
+    });
+    expect(tenantsOf(calls)).toBe('xy');
   });
 });
 
@@ -328,6 +420,59 @@ describe('retries', () => {
     expect([calls.length, owner.readActor('t/0')?.context]).toEqual([1, { error }]);
   });
 
+  it('wait exactly as long as a function says, or else as usual', async () => {
+    const attempts: number[] = [];
+    const backoffMs = (error: { ms?: number }, attempt: number) => attempts.push(attempt) && error.ms;
+    const { owner, calls, open, invoke } = services({ a: { retries: 4, maxBackoffMs: 5000, backoffMs } });
+    await invoke('a');
+    for (const [ms, leastMs, mostMs] of [
+      [3000, 3000, 3000],
+      [0, 0, 0],
+      [undefined, 2000, 4000],
+      [9000.5, 9000.5, 9001],
+    ] as const) {
+      const failedMs = owner.wallMs;
+      open()[0]?.end(Object.assign(new Error('busy'), { ms }));
+      await owner.run(10_000);
+      expect(calls.at(-1)!.atMs - failedMs).toSatisfy((gapMs) => gapMs >= leastMs && gapMs < mostMs + 20);
+    }
+    open()[0]?.end(new Error('down'));
+    await owner.run(20);
+    expect([attempts, owner.readActor('t/0')?.value, owner.notices]).toEqual([[1, 2, 3, 4], 'failed', []]);
+  });
+
+  it.each(['a failover', 'a shutdown'])('keep a named delay through %s', async (change) => {
+    const { owner, calls, invoke } = services({ a: { retries: 1, backoffMs: () => 200_000 } });
+    await invoke('a');
+    owner.executor.isDraining = change === 'a shutdown';
+    calls[0]?.end(new Error('busy'));
+    await owner.run(1000);
+    owner.crash();
+    await owner.run(198_990);
+    expect(calls).toHaveLength(1);
+    await owner.run(100);
+    expect(calls).toHaveLength(2);
+  });
+
+  it.each([
+    [() => JSON.parse(''), 'Unexpected end of JSON input'],
+    [() => -1, 'it returned -1; it must return milliseconds from 0'],
+    [() => Number.NaN, 'it returned NaN'],
+    [() => Infinity, 'it returned Infinity'],
+    [() => '3', 'it returned "3"'],
+    [() => null, 'it returned null'],
+    [async () => JSON.parse(''), 'it returned a promise'],
+  ])('use the usual back-off, and log why, if backoffMs is %s', async (backoffMs, reason) => {
+    const { owner, calls, invoke } = services({ a: { retries: 1, backoffMs: backoffMs as never } });
+    await invoke('a');
+    calls[0]?.end(new Error('busy'));
+    await owner.run(490);
+    expect(calls).toHaveLength(1);
+    await owner.run(530);
+    expect([calls.length, owner.notices]).toEqual([2, [expect.stringContaining(reason)]]);
+    expect(owner.notices[0]).toContain('t 0 uses the usual backoff, because backoffMs of t/a fails');
+  });
+
   it('end when the state is left', async () => {
     const { owner, calls, invoke } = services({ a: { retries: Infinity, backoffMs: 10_000 } });
     await invoke('a');
@@ -346,6 +491,7 @@ it.each([
   [{ charge: { timeoutMs: '5s' } }, 'timeoutMs of t is "5s"', 'milliseconds'],
   [{ charge: { backoffMs: 2 ** 31 } }, 'backoffMs of t is 2147483648', 'to 2147483647'],
   [{ charge: { retries: 1.5 } }, 'retries of t is 1.5', 'or Infinity'],
+  [{ charge: { concurrencyKey: 'tenant' } }, 'concurrencyKey of t is "tenant"', 'a function'],
   [{ charge: 3 }, 'meta.sources.charge of t is 3', 'options'],
   [['charge'], 'meta.sources of t is a list', 'options by name'],
 ])('meta.sources refuses %o', (sources, message, hint) => {
