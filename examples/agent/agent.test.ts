@@ -1,6 +1,7 @@
 import { createHash, randomBytes } from 'node:crypto';
 import { connect } from 'actorum/client';
 import { startTestNode } from 'actorum/testing';
+import { APICallError } from 'ai';
 import { expect, it, onTestFinished } from 'vitest';
 import { waitFor } from 'xstate';
 import { agent, createAnswer } from './agent.ts';
@@ -93,6 +94,21 @@ it('stops the model, and stores no text of the client as its answer', async () =
   await actor.send(forged);
   await expect.poll(() => signals[0]?.aborted).toBe(true);
   expect(await reach('idle')).toEqual(['user: Hello']);
+});
+
+it('waits as long as a rate-limited provider asks', async () => {
+  let calls = 0;
+  const limit = { statusCode: 429, responseHeaders: { 'retry-after': '90' } };
+  const { node, actor, reach } = await start(async (position) => {
+    if (position === 0 && ++calls === 1)
+      throw new APICallError({ message: 'too many requests', url: '', requestBodyValues: {}, ...limit });
+  });
+  await actor.send({ type: 'ASK', text: 'Hello' });
+  await expect.poll(async () => (await actor.getSnapshot())?.invocations[0]?.waiting).toBe(true);
+  await node.advance('89 seconds');
+  expect(calls).toBe(1);
+  await node.advance('2 seconds');
+  expect(await reach('idle')).toEqual(['user: Hello', `assistant: ${HELP}`]);
 });
 
 it('with its hook, a customer reaches only her conversations, and cannot approve her refund', async () => {

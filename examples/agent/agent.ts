@@ -1,5 +1,6 @@
 import type { DurableMeta } from 'actorum/node';
 import {
+  APICallError,
   type LanguageModel,
   type ModelMessage,
   streamText,
@@ -41,6 +42,14 @@ export function createAnswer(model: LanguageModel) {
     }
     return await result.responseMessages;
   });
+}
+
+/** Returns how long a provider's `Retry-After` header asks to wait, or undefined if the error has none. */
+function findRetryAfterMs(error: unknown): number | undefined {
+  const seconds = APICallError.isInstance(error)
+    ? Number(error.responseHeaders?.['retry-after'])
+    : Number.NaN;
+  return seconds >= 0 ? 1000 * seconds : undefined;
 }
 
 const runTool = fromPromise<string, ToolCallPart>(async ({ input: call, self }) => {
@@ -91,7 +100,9 @@ export const agent = setup({
   },
 }).createMachine({
   id: 'agent',
-  meta: { sources: { answer: { timeoutMs: 120_000, retries: 2 } } } satisfies DurableMeta,
+  meta: {
+    sources: { answer: { timeoutMs: 120_000, retries: 2, backoffMs: findRetryAfterMs } },
+  } satisfies DurableMeta,
   context: { messages: [], problem: null },
   initial: 'idle',
   states: {

@@ -3,9 +3,10 @@ import { ActorCallFailed, type Authorize, type EmbeddedNode } from 'actorum/node
 import { Hono } from 'hono';
 import { verify } from 'hono/jwt';
 import { z } from 'zod';
-import { type Actors, Payment } from './subscription.ts';
+import { type Actors, Input, Payment } from './subscription.ts';
 
-const Webhook = Payment.extend({ id: z.string(), subscription: z.string() });
+/** The webhook of a checkout also has the terms that the customer has chosen. */
+const Webhook = Payment.extend({ id: z.string(), subscription: z.string(), terms: Input.optional() });
 /** A signature is valid for this long, so that a recorded request cannot outlast its idempotency key. */
 const SIGNATURE_MS = 5 * 60_000;
 
@@ -49,13 +50,14 @@ export function createApp(node: Pick<EmbeddedNode<Actors>, 'send' | 'fetch'>, we
   app.post('/webhooks', async (c) => {
     const body = await c.req.text();
     if (!isSigned(body, c.req.header(), webhookSecret)) return c.text('the signature is wrong', 401);
-    const { id, subscription, ...payment } = Webhook.parse(JSON.parse(body));
+    const { id, subscription, terms, ...payment } = Webhook.parse(JSON.parse(body));
     try {
-      await node.send('subscription', subscription, { type: 'PAID', ...payment }, { idempotencyKey: id });
+      const options = { idempotencyKey: id, input: terms };
+      await node.send('subscription', subscription, { type: 'PAID', ...payment }, options);
       return c.text('applied');
     } catch (error) {
       if (!(error instanceof ActorCallFailed)) throw error;
-      // The webhook is early, or a node has failed. The provider repeats it, and the key makes that safe.
+      // The invoice is not written yet, or a node has failed. The provider repeats it, and the key makes that safe.
       return c.text(error.message, 503);
     }
   });

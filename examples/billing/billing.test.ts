@@ -81,6 +81,14 @@ it('applies each signed payment once, also if it comes early or twice', async ()
   expect((await node.get('subscription', 's-1'))?.context.owedCents).toEqual({ 1: 900, 2: 400 });
 });
 
+it('creates a subscription from the webhook of its checkout, if that arrives first', async () => {
+  const { node, deliver } = await start();
+  const checkout = { id: 'evt-1', invoice: 1, cents: 900, terms: ANN };
+  expect([await deliver(checkout), await deliver(checkout)]).toEqual([200, 200]);
+  await node.advance('17 days');
+  expect((await node.get('subscription', 's-1'))?.context.owedCents).toEqual({ 1: 0, 2: 900 });
+});
+
 it('shows users only their own subscriptions', async () => {
   const { signIn } = await start();
   const [ann, ben] = [await signIn('ann'), await signIn('ben')];

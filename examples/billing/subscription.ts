@@ -12,7 +12,7 @@ export type Actors = { subscription: typeof subscription };
 const SCHEDULE = process.env.BILLING_SCHEDULE ?? '0 0 1 * *';
 const PRICE_CENTS = { basic: 900, pro: 2900 };
 
-const Input = z.object({
+export const Input = z.object({
   customer: z.string().min(1),
   plan: z.enum(['basic', 'pro']),
   timeZone: z.enum(['UTC', ...Intl.supportedValuesOf('timeZone')]),
@@ -55,12 +55,13 @@ export const subscription = setup({
   delays: { untilDue: ({ context }) => Math.max(0, context.due.getTime() - Date.now()) },
   guards: {
     isCancelled: ({ context }) => context.isCancelled,
-    isBilled: ({ context, event }) => event.type === 'PAID' && event.invoice <= context.invoices,
+    // The first invoice is paid at checkout, possibly before it is written.
+    isBilled: ({ context, event }) => event.type === 'PAID' && event.invoice <= Math.max(1, context.invoices),
   },
   actions: {
     addInvoice: assign(({ context: { invoices, owedCents, plan, due, timeZone } }) => ({
       invoices: invoices + 1,
-      owedCents: { ...owedCents, [invoices + 1]: PRICE_CENTS[plan] },
+      owedCents: { ...owedCents, [invoices + 1]: (owedCents[invoices + 1] ?? 0) + PRICE_CENTS[plan] },
       // This counts from the last invoice, and not from now. So the months of an outage are billed, too.
       due: CronExpressionParser.parse(SCHEDULE, { currentDate: due, tz: timeZone }).next().toDate(),
     })),
