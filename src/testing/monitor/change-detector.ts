@@ -8,6 +8,8 @@ const BUDGET = 100;
  * object can stay many times slower, so a harness that froze contexts could not keep up with its nodes.
  */
 export class ChangeDetector {
+  /** Whether some call has gone unwatched. */
+  hasSkipped = false;
   /** For each kind of call, how many of them go unwatched before the next comparison. */
   readonly #unwatched = new Map<unknown, number>();
 
@@ -21,18 +23,25 @@ export class ChangeDetector {
     run();
     if (before === null) {
       this.#unwatched.set(kind, left - 1);
+      this.hasSkipped = true;
       return false;
     }
     let size = 0;
     for (const [object, parts] of before) {
-      const now = listParts(object);
-      if (now.length !== parts.length || now.some((part, index) => !Object.is(part, parts[index])))
-        return true;
+      if (hasChanged(object, parts)) return true;
       size += parts.length;
     }
     this.#unwatched.set(kind, Math.floor(size / BUDGET));
     return false;
   }
+}
+
+function hasChanged(object: object, before: readonly unknown[]): boolean {
+  const now = listParts(object);
+  // A getter may return a new object each time, so a difference counts only if a second reading confirms it.
+  const differs = (part: unknown, index: number) =>
+    !Object.is(part, before[index]) && Object.is(part, listParts(object)[index]);
+  return now.length !== before.length || now.some(differs);
 }
 
 /** The parts of each object that can be reached from this one. */

@@ -48,6 +48,11 @@ const SAMPLE_GROWTH = 1.05;
 /** The evaluation of goals is postponed for at most so many states. */
 const MAX_POSTPONED = 1000;
 const REPLAY = { isStrict: true, isUnfrozen: true };
+const SAMPLED_CHANGES = limited(
+  'no context changes in place',
+  'sample',
+  'large contexts were checked for changes in place only in some steps; "actorum sim" checks every step',
+);
 /** A long timer extends the horizon only for so many steps, because a fast heartbeat may run beside it. */
 const MAX_STEPS = { deadlineMs: 500_000, stableMs: 20_000 };
 
@@ -369,6 +374,7 @@ export class PropertyMonitor {
       ...(properties.length === 0 ? [] : [held('the properties', finding)]),
       ...properties.map((property) => this.#judge(property)),
       ...(this.#hasLeft ? [limited('the assumption', 'assumption', 'the run left "assuming"')] : []),
+      ...(this.#detector?.hasSkipped ? [SAMPLED_CHANGES] : []),
     ];
   }
 

@@ -1,7 +1,10 @@
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
+import { createMachine } from 'xstate';
+import { always, protocol } from '../../../src/maelstrom/protocol/index.ts';
 import { ChangeDetector } from '../../../src/testing/monitor/change-detector.ts';
 import { PropertyMonitor } from '../../../src/testing/monitor/property-monitor.ts';
+import { conclude } from '../../../src/testing/workloads/verdict.ts';
 import { MORE } from '../../support/more.ts';
 import { expectedVerdict, horizonFor, protocolOf, type Run, reportsOf, runs, verdictOf } from './runs.ts';
 
@@ -44,6 +47,19 @@ it('finds a goal that has held only once, long before the end of a load without 
   expect(check({ kind: 'eventually', place: 'context', hadFaults: false, load, watch: [] })).toBe('held');
 });
 
+it.each([
+  [10, []],
+  [1000, [expect.stringContaining('changes in place only in some steps')]],
+])('says whether a context of %i values may have changed in place unseen', (length, unchecked) => {
+  const node = createMachine({ context: { list: Array(length).fill(0) }, on: { echo: {} } });
+  const properties = [always('anything', () => true)];
+  const monitor = new PropertyMonitor(protocol({ node, workload: 'echo', properties }), ['n1']);
+  const load = Array(3).fill({ isRequest: true, flag: true });
+  const reports = reportsOf({ kind: 'always', place: 'context', hadFaults: false, load, watch: [] });
+  for (const report of reports.load) monitor.replay('n1', report);
+  expect(conclude(monitor.judgements)).toMatchObject({ valid: true, unchecked });
+});
+
 it.each<[string, (value: ReturnType<typeof createValue>) => unknown]>([
   ['a field', (value) => Object.assign(value.nested, { a: 2 })],
   ['a new field', (value) => Object.assign(value.nested, { b: 1 })],
@@ -55,6 +71,18 @@ it.each<[string, (value: ReturnType<typeof createValue>) => unknown]>([
   const detect = (kind: string, run: () => void) => detector.detect(kind, () => [value], run);
   expect(detect('frequent', () => [...value.list].reverse())).toBe(false);
   expect(detect('rare', () => change(value))).toBe(true);
+});
+
+it('the detector does not take the new result of a getter for a change', () => {
+  const queue = {
+    items: [1],
+    get reversed() {
+      return [...this.items].reverse();
+    },
+  };
+  const detect = (run: () => void) => new ChangeDetector().detect('step', () => [queue], run);
+  expect(detect(() => {})).toBe(false);
+  expect(detect(() => Object.assign(queue, { items: [2] }))).toBe(true);
 });
 
 function createValue() {
