@@ -32,6 +32,22 @@ export const RARE = 'Less common:';
 /** The heading of the options that only `--help-all` mentions. */
 export const INTERNAL = "For Actorum's own stores:";
 
+/** The help of `test`, `sim` and `check` begins with these options: the workload, the faults, and the limits. */
+const LEADING_OPTIONS = [
+  '--workload',
+  '--nemesis',
+  '--crashes',
+  '--timeouts',
+  '--time-limit',
+  '--seconds',
+  '--rate',
+];
+
+/** The position of an option in the help, before a stable sort. */
+function rankOf({ long = '' }: Option): number {
+  return LEADING_OPTIONS.includes(long) ? LEADING_OPTIONS.indexOf(long) : LEADING_OPTIONS.length;
+}
+
 const helpWidth = () => Math.min(process.stdout.columns || 120, 120);
 
 /** Begins the definition of a command. */
@@ -47,7 +63,8 @@ export function command(name: string, description: string) {
           .visibleOptions(own)
           .filter(
             ({ helpGroupHeading = '' }) => !isBrief(own) || ![RARE, INTERNAL].includes(helpGroupHeading),
-          ),
+          )
+          .toSorted((one, other) => (hasFullHelp(own) ? rankOf(one) - rankOf(other) : 0)),
     })
     .addHelpText('after', ({ command: own }) => {
       const rare = own.options.filter(({ helpGroupHeading, hidden }) => helpGroupHeading === RARE && !hidden);
@@ -86,9 +103,13 @@ export function textsOf(given: object, names: readonly string[]): { readonly [na
   return Object.fromEntries(texts.filter(([name]) => names.includes(name)));
 }
 
+function hasFullHelp(own: CommandUnknownOpts): boolean {
+  return own.options.some(({ long }) => long === '--help-all');
+}
+
 /** Whether the command has `--help-all`, and the user has asked only for `--help`. */
 function isBrief(own: CommandUnknownOpts): boolean {
-  return own.options.some(({ long }) => long === '--help-all') && own.getOptionValue('helpAll') !== true;
+  return hasFullHelp(own) && own.getOptionValue('helpAll') !== true;
 }
 
 function namesOnly(title: string, names: readonly string[]): string {

@@ -12,6 +12,11 @@ const STRATEGY_COLUMNS = 46;
 /** These experiments always print their evidence: the lost writes beside their acknowledgements. */
 const DEMONSTRATIONS = ['skew-loss', 'tombstone'];
 
+/** The lesson of these experiments compares two strategies, so those come first, and the others follow the lesson. */
+const LEADING_STRATEGIES: { readonly [experiment: string]: readonly string[] } = {
+  'skew-loss': ['wall', 'dotted'],
+};
+
 /** The outcomes as sentences. */
 const WORDS: { readonly [outcome in StrategyOutcome]?: (clients: string, count: number) => string } = {
   kept: () => 'the latest write is kept',
@@ -36,20 +41,32 @@ export function printed({ options, found }: LabResults, withDetails: boolean): s
 function experimentText({ experiment, finding }: ExperimentResult, withDetails: boolean): string {
   const { name, title } = experiment;
   const withEvidence = withDetails || DEMONSTRATIONS.includes(name);
-  const verdicts = finding.verdicts.flatMap((verdict) => {
+  const toLines = (verdict: StrategyVerdict) => {
     const mark = holds(verdict) ? '' : ` (expected: ${verdict.expected.join(' or ')})`;
     return [
       `  ${titleOf(verdict.strategy).padEnd(STRATEGY_COLUMNS)} ${outcomeText(verdict, finding)}${mark}`,
       ...(withEvidence ? verdict.evidence.map((line) => `      ${line}`) : []),
     ];
-  });
+  };
+  const leading = finding.verdicts.filter(({ strategy }) => LEADING_STRATEGIES[name]?.includes(strategy));
+  const first = leading.length > 0 ? leading : finding.verdicts;
+  const later = finding.verdicts.filter((verdict) => !first.includes(verdict));
+  const others = later.length === 0 ? [] : ['The other strategies:', ...later.flatMap(toLines), ''];
   const tables = (finding.tables ?? []).flatMap((table) => [
     `${table.title}:`,
     ...alignColumns(table.rows),
     '',
   ]);
   const [question, conclusion] = [wrapped(finding.question), finding.conclusions.map(wrapped).join('')];
-  return [`${title} (${name})\n`, question, ...verdicts, '', ...tables, conclusion].join('\n');
+  return [
+    `${title} (${name})\n`,
+    question,
+    ...first.flatMap(toLines),
+    '',
+    ...tables,
+    conclusion,
+    ...others,
+  ].join('\n');
 }
 
 /** Experiments without stories have measurements, which the summary of the verdict contains. */

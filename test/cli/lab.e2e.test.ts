@@ -51,6 +51,9 @@ describe('actorum lab', () => {
   it('prints for skew-loss the dropped write with its acknowledgement, and the concurrent siblings', async () => {
     const text = await run('skew-loss');
     expect(text).toMatch(
+      /Wall clock.*Dotted version vectors.*the fastest clock.*other strategies:\n {2}Lamport/s,
+    );
+    expect(text).toMatch(
       /last writer wins .*\n +dropped write: w2 by bob at n\d, at \d+ ms .*\n +its acknowledgement: write_ok to bob/,
     );
     expect(text).toMatch(

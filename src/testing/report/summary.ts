@@ -121,7 +121,7 @@ export function rowsOf(
     ...verdict.figures,
     ['operations served', share(summary.servedShare)],
     ['  throughput', `${formatNumber(summary.servedPerSecond)} ops/s`],
-    ['availability', share(summary.timeWithService)],
+    ['availability, as a share of time', share(summary.timeWithService)],
     ['  longest gap', `${formatMs(longestGap.lengthMs)}, starting at ${formatMs(longestGap.fromMs)}`],
     ['median latency', latency === null ? '-' : formatMs(latency.p50)],
     ['  p99', latency === null ? '-' : formatMs(latency.p99)],

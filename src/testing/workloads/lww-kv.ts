@@ -401,7 +401,7 @@ function headlineOf({ verdict, reason, acknowledged, lost }: LostWritesResult, m
   if (verdict === 'illegal') return { kind: 'bad', mark: 'FAILED', text: `${mode}: ${reason}` };
   if (verdict === 'unknown') return { kind: 'fair', mark: 'UNKNOWN', text: `${mode}: ${reason}` };
   return lost > 0
-    ? { kind: 'fair', mark: 'WRITES LOST', text }
+    ? { kind: 'fair', mark: 'WRITES LOST', text, allowance: 'as its rule allows' }
     : { kind: 'good', mark: 'NOTHING LOST', text };
 }
 

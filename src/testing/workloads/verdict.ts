@@ -107,10 +107,13 @@ export function conclude(
   // Only a search shows that a property holds. Findings and a scope belong to single runs.
   const isProof = limits.length + findings.length === 0 && scope === undefined;
   const claim = isProof ? 'all properties hold' : `no violation ${scope ?? 'found'}`;
+  const caveats = findings.filter(({ kind }) => kind === 'fair');
+  // "No violation" beside lost writes would read like a contradiction.
+  const omitsClaim =
+    (scope ?? bounds) === undefined && caveats.some(({ allowance }) => allowance !== undefined);
   const parts = [
-    bounds === undefined ? claim : `${claim} ${bounds}`,
-    // Such as the writes that last-writer-wins may lose.
-    ...findings.filter(({ kind }) => kind === 'fair').map(({ text }) => text),
+    ...(omitsClaim ? [] : [bounds === undefined ? claim : `${claim} ${bounds}`]),
+    ...caveats.map(({ text, allowance }) => (allowance === undefined ? text : `${text}, ${allowance}`)),
     ...(unchecked.length > 0 ? [`${counted(unchecked.length, 'item')} not checked`] : []),
   ];
   const toned = findings.map((one): Headline => (limits.length > 0 ? { ...one, kind: 'fair' } : one));

@@ -250,6 +250,8 @@ export type Headline = {
   readonly mark: string;
   /** Without a full stop. */
   readonly text: string;
+  /** Why a finding that sounds like a violation is none. The last line of a valid run adds it to the text. */
+  readonly allowance?: string;
   /** The verdict is unknown because the checker has given up, and not because it had nothing to check. */
   readonly isUndecided?: boolean;
 };

@@ -74,6 +74,7 @@ describe.concurrent('a correct conflict store', () => {
     expect(vv).toMatchObject({ mode: 'vv', valid: true, survival: { lost: 0, converged: true } });
     expect(survivalOf(vv).acknowledged).toBeGreaterThan(0);
     expect(text).toMatch(/^WRITES LOST: lww lost \d+ of \d+ acknowledged writes \(/m);
+    expect(text).toMatch(/^OK: .*lww lost \d+ of \d+ acknowledged writes .*, as its rule allows/m);
     // On a busy machine, no partition may end within so short a load. The line then says so.
     expect(text).toMatch(/^NOTHING LOST: vv lost none of \d+ acknowledged writes\.$/m);
     expect(text).toMatch(/^ {4}LOST +\d+ +0$/m);
