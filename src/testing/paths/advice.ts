@@ -3,10 +3,10 @@ import { innerFrames, truncated } from '../../util/format.ts';
 import { inWords } from '../../util/usage.ts';
 import { dataText, isExample, listUnusedExamples } from './events.ts';
 import type { Exploration } from './exploration.ts';
-import { nameOf } from './found-path.ts';
+import { nameOf, type PathPlan } from './found-path.ts';
 import { type Gaps, toKey } from './gaps.ts';
 import { isOpen } from './runner.ts';
-import type { Failure, Search } from './search.ts';
+import { type Failure, MAX_TIMERS_PER_EVENT, type Search } from './search.ts';
 
 /** Explains what the searches have found or missed, and which options would help. */
 
@@ -31,7 +31,7 @@ function listFailures({ real, mutated }: Exploration): Failure[] {
 }
 
 /** All failures and gaps, followed by the options to add. Empty if there is nothing to report. */
-export function formatReport(exploration: Exploration, gaps: Gaps): string {
+export function formatReport(exploration: Exploration, gaps: Gaps, plans: readonly PathPlan[]): string {
   const { real, chart, mutated } = exploration;
   const { states, unchecked, untaken, requests, cutOff, lastCutOff } = gaps;
   const { model } = real;
@@ -56,6 +56,8 @@ export function formatReport(exploration: Exploration, gaps: Gaps): string {
     ...list('With these guards and examples, the machine never takes', untaken.filter(isAbstract).map(quote)),
     ...listUnusedExamples(model).map((type) => `No state handles the example event "${type}".`),
     ...[...notes].map((text) => `${text[0]!.toUpperCase()}${text.slice(1)}.`),
+    ...(states.length + untaken.length > 0 ? [...real.crowdedEvents].map(formatCrowdedEvent) : []),
+    ...(failures.length > 0 ? [] : formatInterferences(plans)),
     ...formatMissing(real),
     ...(model.serialize ? [] : formatBounds(cutOff?.maxValues ?? {})),
   ].join('\n\n');
@@ -92,6 +94,23 @@ function formatMutation(mutated: readonly string[]): string {
   );
   const ignored = formatMaxValues(Object.fromEntries(mutated.map((field) => [field, 0])));
   return `A step changes ${fields} in place, and so also on all other paths. No path is real then, and no invariant is checked. Let \`assign\` return a copy, such as \`[...list, item]\`. If the change decides nothing, as in a cache, add \`${ignored}\`.`;
+}
+
+function formatCrowdedEvent(type: string): string {
+  return `The machine can start any number of timers for "${type}", and the search follows only ${MAX_TIMERS_PER_EVENT} at once. Give the timer an \`id\`, and \`cancel\` it before it starts again.`;
+}
+
+function formatInterferences(plans: readonly PathPlan[]): string[] {
+  const sentences = new Map<string, string>();
+  for (const { model, interference } of plans) {
+    if (interference === null || sentences.has(interference.child)) continue;
+    const { child, visit } = interference;
+    sentences.set(
+      child,
+      `The child machine "${child}" fails, or acts on a timer or an event, so that an actor leaves the path "${nameOf(model, visit)}". The search follows only a successful start of a child, so such paths are abstract. Test the child by itself, and replace it with a stub such as \`fromCallback(() => {})\` in \`machine.provide\`.`,
+    );
+  }
+  return [...sentences.values()];
 }
 
 function formatMissing(search: Search): string[] {

@@ -150,19 +150,11 @@ function standInFor(logic: AnyActorLogic): AnyActorLogic {
   return hasResult(logic) ? FINITE_MACHINE : CALLBACK;
 }
 
-/** A copy of a machine with its states, transitions, invocations, constant delays and constant raised events. */
+/** A copy of a machine with its states, transitions, invocations, names of actions, and constant delays and events. */
 function withoutData(machine: AnyStateMachine): AnyStateMachine {
   const { root, implementations } = machine;
   const config = configOf(machine);
-  const resolve = (actions: unknown) =>
-    listOf(actions).map((action) => Object(implementations.actions[typeName(action) ?? ''] ?? action));
-  // Any other raised event can also come from outside. XState repeats an eventless transition only after an `assign`.
-  const keepStructure = (actions: unknown) =>
-    resolve(actions).flatMap((action) => {
-      const { type, event, delay } = action;
-      if (type === 'xstate.assign') return [EMPTY_ASSIGN];
-      return type === 'xstate.raise' && typeof event === 'object' && delay === undefined ? [action] : [];
-    });
+  const keepStructure = createActionFilter(machine);
 
   for (const named of transitionsOf(root)) {
     const { node, event, index, transition } = named;
@@ -185,8 +177,8 @@ function withoutData(machine: AnyStateMachine): AnyStateMachine {
     if (typeof state.initial === 'object')
       state.initial = { ...state.initial, actions: keepStructure(Object(state.initial).actions) };
     state.invoke = listOf(state.invoke).map((one) => {
-      const { src, input: _input, systemId: _systemId, ...rest } = Object(one);
-      return { ...rest, src: typeof src === 'string' ? src : standInFor(src) };
+      const { src, input, systemId: _systemId, ...rest } = Object(one);
+      return { ...rest, input: keepConstant(input), src: typeof src === 'string' ? src : standInFor(src) };
     });
   }
   const computed = listStates(root)
@@ -195,9 +187,44 @@ function withoutData(machine: AnyStateMachine): AnyStateMachine {
   const logics = Object.entries<AnyActorLogic>(implementations.actors as never);
   const options = { maxIterations: MAX_MICROSTEPS };
   return createMachineFromConfig({ ...config, context: {}, options }, machine).provide({
+    actions: Object.fromEntries(Object.keys(implementations.actions).map((name) => [name, undefined])),
     actors: Object.fromEntries(logics.map(([name, logic]) => [name, logic && standInFor(logic)])),
     delays: Object.fromEntries(computed.map((name) => [name, () => Number.POSITIVE_INFINITY])),
   });
+}
+
+function keepConstant(value: unknown): unknown {
+  return typeof value === 'function' ? undefined : value;
+}
+
+/** Returns a function that keeps the names of actions, and those of their effects that need no data. */
+function createActionFilter(machine: AnyStateMachine): (actions: unknown) => unknown[] {
+  const { root, implementations } = machine;
+  const resolve = (action: unknown) => Object(implementations.actions[typeName(action) ?? ''] ?? action);
+  const mayCancelAny = [
+    ...listStates(root).flatMap(({ entry, exit, initial }) => [...entry, ...exit, ...initial.actions]),
+    ...transitionsOf(root).flatMap(({ transition }) => transition.actions),
+  ]
+    .map(resolve)
+    .some(({ type, sendId }) => type === 'xstate.enqueueActions' || typeof sendId === 'function');
+  const isConstantTimer = (delay: unknown, id: unknown) =>
+    typeof delay !== 'function' && !isComputedDelay(machine, delay) && (id === undefined || !mayCancelAny);
+
+  // Any other raised event can also come from outside. XState repeats an eventless transition only after an `assign`.
+  function keepEffect(action: unknown): unknown[] {
+    const { type, event, delay, id, sendId } = Object(action);
+    if (type === 'xstate.assign') return [EMPTY_ASSIGN];
+    if (type === 'xstate.cancel') return typeof sendId === 'string' ? [action] : [];
+    const isConstant = typeof event === 'object' && (delay === undefined || isConstantTimer(delay, id));
+    return type === 'xstate.raise' && isConstant ? [action] : [];
+  }
+
+  return (actions) =>
+    listOf(actions).flatMap((action) => {
+      const type = typeName(action);
+      const name = type === null ? [] : [{ type, params: keepConstant(Object(action).params) }];
+      return [...name, ...keepEffect(resolve(action))];
+    });
 }
 
 /** Stands in for a guard that needs data. It refuses only a route event that leads to another state. */

@@ -117,7 +117,7 @@ export function createMachineFromConfig<M extends AnyStateMachine>(
 }
 
 /** As for the node of a protocol. A correct chart may count in eventless transitions. */
-const MAX_MICROSTEPS = 10_000;
+export const MAX_MICROSTEPS = 10_000;
 
 /** Like `createMachineFromConfig`, for a chart that may be faulty. XState throws on endless eventless transitions. */
 export function buildBounded<M extends AnyStateMachine>(config: StateConfig, machine: M): M {

@@ -8,14 +8,14 @@ import type {
   SnapshotFrom,
 } from 'xstate';
 import { detectInvocationKind } from '../../runtime/introspection/invocation-kind.ts';
-import { eventText } from '../../runtime/introspection/labels.ts';
+import { durationText, eventText } from '../../runtime/introspection/labels.ts';
 import { listStates } from '../../runtime/introspection/machines.ts';
 import { truncated } from '../../util/format.ts';
 import { ROUTE } from './config.ts';
 import { describeFieldsOf, describeMissingResult, watchFields } from './missing.ts';
 import type { PartialModel } from './model.ts';
 import { stateName } from './names.ts';
-import { endedChildOf, isDelay, pendingOf } from './pending.ts';
+import { createTimerEvent, endedChildOf, pendingOf, timerOf } from './pending.ts';
 
 type Event = { readonly type: string; readonly [field: string]: unknown };
 
@@ -34,7 +34,7 @@ export function watchedVersionOf(event: Event): Event {
 
 /** Whether an event, a result or an error comes from the user. All others are watched, or end a delay. */
 export function isExample(event: Event): boolean {
-  return !watchers.has(event) && !isDelay(event.type);
+  return !watchers.has(event) && timerOf(event) === undefined;
 }
 
 function withWatcher(event: Event, watch: (event: Event) => Event): Event {
@@ -48,7 +48,10 @@ function createBareEvent(type: string, known: object = {}): Event {
   );
 }
 
-/** The events that can happen in a state, those of the model first. */
+/**
+ * The events that can happen in a state, those of the model first. A timer comes before a caller's event of the same
+ * type, so that a path prefers to wait for it: that event may be internal.
+ */
 export function eventsIn<M extends AnyStateMachine>(
   model: PartialModel<M>,
   snapshot: SnapshotFrom<M>,
@@ -67,11 +70,14 @@ export function eventsIn<M extends AnyStateMachine>(
     createBareEvent(ROUTE, { to: `#${target?.[0]?.id}` }),
   );
   const { timers } = pendingOf(snapshot);
-  const delays = timers.running.filter(({ id }) => timers.canFire(id)).map(({ id }) => ({ type: id }));
+  const delays = timers.running
+    .filter(({ id }) => timers.canFire(id))
+    .map(({ id }) => createTimerEvent(snapshot, id));
+  const rivals = delays.filter(({ type }) => known.has(type) && !type.startsWith('xstate.'));
   const ends = [...listResults(model, snapshot, descriptors, occasion), ...delays, ...routes].filter(
     ({ type }) => !known.has(type),
   );
-  return [...own, ...ends] as EventFromLogic<M>[];
+  return [...rivals, ...own, ...ends] as EventFromLogic<M>[];
 }
 
 /** The descriptors of all transitions. `machine.events` lacks those that only declare an event as ignored. */
@@ -133,11 +139,12 @@ export const ANONYMOUS = '(anonymous)';
 export function listChildren({ _nodes: nodes, children }: AnyMachineSnapshot): Child[] {
   const actors = Object.values<AnyActor | undefined>(children).filter((actor) => actor !== undefined);
   const unimplemented = nodes.flatMap(({ invoke }) => invoke).filter(({ id }) => children[id] === undefined);
-  return [...actors, ...unimplemented].map((child) => {
-    const { id, src, sessionId, logic } = child as AnyActor;
-    const isNamed = typeof src === 'string' && !src.startsWith('xstate.invoke.');
-    return { id, name: isNamed ? src : id === sessionId ? ANONYMOUS : id, logic };
-  });
+  return [...actors, ...unimplemented].map((child) => toChild(child as AnyActor));
+}
+
+export function toChild({ id, src, sessionId, logic }: AnyActor): Child {
+  const isNamed = typeof src === 'string' && !src.startsWith('xstate.invoke.');
+  return { id, name: isNamed ? src : id === sessionId ? ANONYMOUS : id, logic };
 }
 
 /** The examples that an option such as `outputs` gives for a child. */
@@ -222,27 +229,20 @@ function listResults(
   });
 }
 
-/** The children that a step has started, and those that it has stopped before their end. */
-export function compareChildren(
-  before: AnyMachineSnapshot | undefined,
-  event: Event | undefined,
-  after: AnyMachineSnapshot,
-): { readonly started: Child[]; readonly abandoned: Child[] } {
-  const [old = [], current = []] = [before, after].map((one) =>
-    one?.status === 'active' ? listChildren(one) : [],
-  );
-  const continues = ({ id }: Child) =>
-    [old, current].every((children) => children.some((child) => child.id === id)) &&
-    before?.children[id] === after.children[id] &&
-    !pendingOf(after).invoked.includes(id);
-  const ended = [...pendingOf(before).ended, endedChildOf(event?.type ?? '')];
-  return {
-    started: current.filter((child) => !continues(child)),
-    abandoned: old.filter((child) => !continues(child) && !ended.includes(child.id)),
-  };
+/** The children that a step has stopped before their end. */
+export function listAbandoned(before: AnyMachineSnapshot, event: Event, after: AnyMachineSnapshot): Child[] {
+  if (before.status !== 'active') return [];
+  const { children: started, stopped } = pendingOf(after).last;
+  const current = after.status === 'active' ? listChildren(after) : [];
+  const hasId = (children: readonly Child[], id: string) => children.some((child) => child.id === id);
+  // A child that is replaced by another with the same id keeps running.
+  const isStopped = (id: string) =>
+    before.children[id] === undefined ? !hasId(current, id) || hasId(started, id) : stopped.includes(before.children[id]);
+  const ended = [...pendingOf(before).ended, endedChildOf(event.type)];
+  return listChildren(before).filter(({ id }) => isStopped(id) && !ended.includes(id));
 }
 
-/** An event in words, as a drawing has it: its type, `done` or `after 2 s`. Its data is added if others have that type. */
+/** An event in words, as a drawing has it: its type, `done`, `after 2 s` or `reset after 2 s`. Its data is added if others have that type. */
 export function eventName(
   { events }: PartialModel<AnyStateMachine>,
   snapshot: AnyMachineSnapshot,
@@ -257,13 +257,18 @@ export function eventName(
     return child === undefined ? type : `${child.name} ${type.split('.')[1]}`;
   };
   const { type, ...data } = event;
+  const { delayMs } = pendingOf(snapshot).scheduled.get(timerOf(event) ?? '') ?? {};
+  if (delayMs !== undefined && !type.startsWith('xstate.')) return `${type} after ${durationText(delayMs)}`;
   const words = [labelOf(type)];
   // Parallel states may have the same label, such as `done`.
   const isAmbiguous =
     type.startsWith('xstate.') && possible.some((one) => one.type !== type && labelOf(one.type) === words[0]);
   if (isAmbiguous && ownerOf(type)) words.push(`in ${stateName(ownerOf(type)!)}`);
   // A function may yield thousands of events with much data.
-  if (typeof events !== 'function' && possible.some((one) => one !== event && one.type === type))
+  if (
+    typeof events !== 'function' &&
+    possible.some((one) => one !== event && one.type === type && timerOf(one) === undefined)
+  )
     words.push(
       dataText(endedChildOf(type) === undefined ? data : 'output' in data ? data.output : data.error),
     );

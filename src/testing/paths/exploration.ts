@@ -1,10 +1,11 @@
 import type { AnyStateMachine } from 'xstate';
 import { chartModelOf, createChartRunner } from './chart-runner.ts';
-import { type FoundPath, hasExactTimes, nameOf, toPath } from './found-path.ts';
+import { hasExactTimes, type PathPlan, planPath } from './found-path.ts';
 import { listGoals } from './goals.ts';
 import type { PartialModel } from './model.ts';
 import { createMachineRunner, isOpen } from './runner.ts';
 import { type PathEnd, Search } from './search.ts';
+import { omitPrefixes } from './suite.ts';
 import type { Visit } from './visit.ts';
 
 type AnyModel = PartialModel<AnyStateMachine>;
@@ -22,7 +23,7 @@ export type Exploration = {
 
 export function explore(model: AnyModel): Exploration {
   const real = searchMachine(model);
-  const mutated = real.findMutatedFields();
+  const mutated = [...real.inPlace.fields];
   const isComplete = !real.isCutOff && real.missing.size === 0 && mutated.length === 0;
   const searched = { real, chart: null, mutated, isComplete };
   const open = listGoals(model.machine).filter((goal) => isLeftOver(searched, goal));
@@ -52,21 +53,25 @@ function searchMachine(model: AnyModel): Search {
   return merged;
 }
 
-/** The real paths, and then an abstract one for each goal that they miss. */
-export function listPaths(exploration: Exploration): FoundPath<AnyStateMachine>[] {
+/** The paths of the machine, and then an abstract one for each goal that they miss. */
+export function planPaths(exploration: Exploration): PathPlan[] {
   const { real, chart, mutated } = exploration;
   const visits = mutated.length > 0 ? [] : selectRealPaths(real);
-  const realPaths = visits.map((visit) => toPath(real.model, visit, 'machine'));
-  if (chart === null) return realPaths;
-  const ends = chart.paths
+  const plans = visits.map((visit) => planPath(real.model, visit, 'machine'));
+  const ends = (chart?.paths ?? [])
     .filter((end) => end.goals.some((goal) => isLeftOver(exploration, goal)) && isPossible(end))
     .map(({ visit }) => visit);
-  if (realPaths.length + ends.length === 0) ends.push(...chart.visits.slice(0, 1));
-  return [...realPaths, ...ends.map((visit) => toPath(chart.model, visit, 'chart'))];
+  if (plans.length + ends.length === 0) ends.push(...(chart?.visits.slice(0, 1) ?? []));
+  // A real path stays although an abstract one begins with it, because only the real one has contexts.
+  return [
+    plans.filter(({ isReal }) => isReal),
+    plans.filter(({ isReal }) => !isReal),
+    ends.map((visit) => planPath(chart!.model, visit, 'chart')),
+  ].flatMap((group) => omitPrefixes(group, ({ last }) => last));
 }
 
 /** The paths of a search, ordered by input. Each input that starts the machine has at least one. */
-function selectRealPaths({ model, paths, visits, isCutOff, farthest: ends }: Search): Visit[] {
+function selectRealPaths({ paths, visits, isCutOff, farthest: ends }: Search): Visit[] {
   return visits
     .filter(({ via }) => via === null)
     .flatMap((start) => {
@@ -74,12 +79,7 @@ function selectRealPaths({ model, paths, visits, isCutOff, farthest: ends }: Sea
         .filter((end) => end.visit.input === start.input && isPossible(end))
         .map(({ visit }) => visit);
       const last = ends[start.input]!;
-      const farthest = isCutOff || !hasExactTimes(last) ? start : last;
-      const name = nameOf(model, farthest);
-      const isFarthest = (one: Visit) => one.depth === farthest.depth && nameOf(model, one) === name;
-      const isIncluded =
-        own.some(({ via }) => via === farthest.via || farthest === start) || own.some(isFarthest);
-      return isIncluded ? own : [...own, farthest];
+      return [...own, isCutOff || !hasExactTimes(last) ? start : last];
     });
 }
 

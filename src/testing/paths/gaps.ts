@@ -3,7 +3,7 @@ import type { AnyMachineSnapshot, AnyStateNode } from 'xstate';
 import { listStates } from '../../runtime/introspection/machines.ts';
 import { stateText } from '../../runtime/plain-data.ts';
 import { counted, formatNumber } from '../../util/format.ts';
-import { hasResult, isHandledIn, listChildren } from './events.ts';
+import { findExamples, hasResult, isHandledIn, listChildren } from './events.ts';
 import type { Exploration } from './exploration.ts';
 import { nameOf } from './found-path.ts';
 import type { GoalKind } from './goals.ts';
@@ -55,7 +55,7 @@ export function findGaps({ real, chart, mutated, isComplete }: Exploration): Gap
       ? states.filter((name) => !isOpen(model) || chart?.goals.has('rest', name))
       : [],
     untaken,
-    requests: [...listUnhandled(searches), ...listDeadEnds(searches), ...listUnknownResults(real)],
+    requests: [...listUnhandled(searches), ...listDeadEnds(searches, model), ...listUnknownResults(real)],
     cutOff,
     lastCutOff: isCut ? (chart === null ? cutOff!.text : chartText) : null,
   };
@@ -82,9 +82,9 @@ export function toKey(name: string): string {
 
 /**
  * The states that the machine can never leave once their invocation has succeeded. Many correct charts end in a state that
- * is not marked as final, so a state that waits for no result does not count.
+ * is not marked as final, so a state that waits for no result does not count. Neither does one with an empty `onDone`.
  */
-function listDeadEnds(searches: readonly Search[]): string[] {
+function listDeadEnds(searches: readonly Search[], { outputs }: Search['model']): string[] {
   const isExit = ({ target, eventType }: ChartTransition) =>
     target !== undefined && !eventType.startsWith('xstate.error.');
   const hasExit = ({ transitions, always = [] }: AnyStateNode) =>
@@ -95,10 +95,15 @@ function listDeadEnds(searches: readonly Search[]): string[] {
       .flatMap((node) =>
         listChildren(state)
           .filter(({ id, logic }) => node.invoke.some((one) => one.id === id) && logic && hasResult(logic))
-          .filter(({ id }) => !isHandledIn(state, `xstate.done.actor.${id}`))
+          .filter(
+            ({ id }) =>
+              !isHandledIn(state, `xstate.done.actor.${id}`) &&
+              !node.transitions.has(`xstate.done.actor.${id}`),
+          )
+          .filter((child) => findExamples(outputs, child)?.length !== 0)
           .map(
             ({ name }) =>
-              `the machine can never leave the state ${stateName(node)} after "${name}" has succeeded. Add an onDone`,
+              `the machine can never leave the state ${stateName(node)} after "${name}" has succeeded. Add an onDone. If the state has no exit on purpose, for example because it leaves the page, write \`onDone: {}\`, or add \`outputs: { ${toKey(name)}: [] }\``,
           ),
       );
   const stuck = searches

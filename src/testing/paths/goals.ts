@@ -3,7 +3,7 @@ import { listStates } from '../../runtime/introspection/machines.ts';
 import { listChildren } from './events.ts';
 import type { PartialModel } from './model.ts';
 import { canRest, isChoice, isIdle, stateName, transitionsOf } from './names.ts';
-import { endedChildOf } from './pending.ts';
+import { endedChildOf, pendingOf, timerOf } from './pending.ts';
 import { isOpen, occasionOf, type Trace } from './runner.ts';
 import type { Visit } from './visit.ts';
 
@@ -58,15 +58,17 @@ export class Goals {
     for (const nodes of microsteps)
       for (const node of nodes)
         if (addNew(this.#entered, node)) this.#reached.add(`enter ${stateName(node)}`);
-    for (const node of state._nodes) {
+    for (const node of [...pendingOf(state).last.passed, state].flatMap(({ _nodes: nodes }) => nodes)) {
       const isAssumedStop = assumes.length > 0 && isChoice(node);
       if (!isAssumedStop && addNew(this.#rested, node)) goals.push(`rest ${stateName(node)}`);
     }
     // A function may yield thousands of events.
     if (via !== null && isOpen(this.#model) && state.status !== 'error') {
       const { event, possible } = via;
-      const example = possible.indexOf(event) - possible.findIndex(({ type }) => type === event.type);
-      if (example > 0) goals.push(`example ${example} of ${event.type}`);
+      const example =
+        possible.indexOf(event) -
+        possible.findIndex((one) => one.type === event.type && timerOf(one) === undefined);
+      if (example > 0 && timerOf(event) === undefined) goals.push(`example ${example} of ${event.type}`);
     }
     const failed = via !== null && state.status === 'error' ? endedChildOf(via.event.type) : undefined;
     if (via !== null && failed !== undefined) {
@@ -90,7 +92,7 @@ export class Goals {
   /** With `all`, each type of event is a goal in each state of the chart. */
   coverEvent({ via }: Visit): string[] {
     if (via === null || occasionOf(this.#model) !== 'any') return [];
-    const goal = `send ${JSON.stringify([via.from.state.value, via.event.type, via.isLate])}`;
+    const goal = `send ${JSON.stringify([via.from.state.value, timerOf(via.event) ?? [via.event.type], via.isLate])}`;
     return addNew(this.#reached, goal) ? [goal] : [];
   }
 }

@@ -1,7 +1,7 @@
 import type { AnyEventObject, AnyStateMachine } from 'xstate';
 import { listFailures, listSuccesses } from './events.ts';
 import type { PartialModel } from './model.ts';
-import { pendingOf } from './pending.ts';
+import { createTimerEvent, pendingOf, timerOf } from './pending.ts';
 import { listRunningTimers } from './schedule.ts';
 import type { Visit } from './visit.ts';
 
@@ -24,6 +24,7 @@ export function listLateVisits(
         depth: from.depth + 1,
         via: { from, event, possible, isLate: true },
         assumes: [],
+        eventless: [],
       }),
     );
   };
@@ -37,9 +38,9 @@ export function listLateVisits(
 
 function listCancelled({ via, state }: Visit): AnyEventObject[] {
   if (via === null) return [];
-  const restarted = pendingOf(state).startedTimers.map(({ id }) => id);
+  const restarted = pendingOf(state).last.timers.map(({ id }) => id);
   const continuing = listRunningTimers(state).filter((id) => !restarted.includes(id));
   return listRunningTimers(via.from.state)
-    .filter((id) => id !== via.event.type && !continuing.includes(id))
-    .map((type) => ({ type }));
+    .filter((id) => id !== timerOf(via.event) && !continuing.includes(id))
+    .map((id) => createTimerEvent(via.from.state, id));
 }

@@ -19,7 +19,7 @@ export type Model<M extends AnyStateMachine> = {
    * automatically. A walk ends in a state without events.
    */
   readonly events: (snapshot: SnapshotFrom<M>) => Iterable<EventFromLogic<M>>;
-  /** What an invoked actor may return, by its id or its name in `setup`. Without it, the result is missing data. */
+  /** What an invoked actor may return, by its id or its name in `setup`. Without it, the result is missing data. An empty list means that it never succeeds. */
   readonly outputs?: { readonly [actor: string]: readonly unknown[] };
   /**
    * The errors with which an invoked actor may fail, by its id or its name in `setup`. An empty list means that it never
@@ -96,8 +96,8 @@ export type Driver<M extends AnyStateMachine> = {
 };
 
 /**
- * Runs a chart. Charts of this project run through the stepper, as in a node. Others take their steps with XState's pure
- * functions: no actor is started, no time passes, and no action with side effects is executed.
+ * Runs a chart. Charts of this project run through the stepper, as in a node. Others take their steps as in an
+ * actor, but no time passes, and no action with side effects is executed.
  */
 export function driverOf<M extends AnyStateMachine>(machine: M): Driver<M> {
   const stepper = stepperOf(machine);

@@ -42,7 +42,8 @@ export function checkModel(model: AnyModel): void {
     if (value !== undefined && !isValid(value))
       throw new TypeError(`${name} is ${dataText(value)}; it takes ${allowed}`);
   }
-  if (model.serialize && model.maxValues)
+  // A bound of 0 also allows a field to change in place.
+  if (model.serialize && Object.values(model.maxValues ?? {}).some((bound) => bound !== 0))
     throw new TypeError('serialize and maxValues both decide which states are equal; remove one of them');
 }
 

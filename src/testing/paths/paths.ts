@@ -3,8 +3,8 @@ import { withInstalledGlobals, withoutConsole } from '../../host/virtual-globals
 import { messageOf } from '../../util/format.ts';
 import { formatReport, hasFailed } from './advice.ts';
 import { eventsIn } from './events.ts';
-import { explore, listPaths } from './exploration.ts';
-import type { FoundPath, Path } from './found-path.ts';
+import { explore, planPaths } from './exploration.ts';
+import { type FoundPath, type Path, toPaths } from './found-path.ts';
 import { findGaps } from './gaps.ts';
 import type { Driver, PartialModel, Reference } from './model.ts';
 import { checkModel, checkNames } from './options.ts';
@@ -15,22 +15,22 @@ export type Paths<M extends AnyStateMachine> = {
   /** The number of different states of the real machine, over all inputs. */
   readonly states: number;
   /**
-   * The shortest path to each transition, each result of a guard, each state of the chart and each example. A complete
-   * search adds the path to its most distant state, where counters are at their limits. Real paths come first, and
-   * abstract ones cover the rest of the chart.
+   * Paths that take the shortest way to each transition, each result of a guard, each state of the chart and each example.
+   * A complete search adds the way to its most distant state, where counters are at their limits. Real paths come first,
+   * and abstract ones cover the rest of the chart. No path is the beginning of another of its kind, so check every step.
    */
   readonly paths: readonly FoundPath<M>[];
   /** Why the search has stopped before its end, with the context field that grows; null if it has found every state. */
   readonly cutOff: string | null;
   /**
-   * The states of the chart in which no path ends, such as `cart.paying`. States in which the machine cannot wait are not
+   * The states of the chart in which no step ends, such as `cart.paying`. States in which the machine cannot wait are not
    * listed. Abstract paths do not count if the search of the real machine was complete. The states are followed by a
    * sentence for each fault of a request, such as a failure that stops the machine.
    */
   readonly unreached: readonly string[];
   /**
-   * Explains `unreached`, and lists the transitions that no path takes and the data that no example gives. Empty if
-   * nothing is missing.
+   * Explains `unreached`, and lists the transitions that no path takes, the data that no example gives, and the child
+   * machines that make paths abstract. Empty if nothing is missing.
    */
   readonly report: string;
 };
@@ -38,7 +38,7 @@ export type Paths<M extends AnyStateMachine> = {
 /**
  * Returns paths that together take every transition of a machine, and checks its invariants in every state. Where the
  * machine needs data that no example gives, the paths are abstract: they follow the chart, and assume the results of
- * guards. No actor is started, and time and random numbers are fixed. See docs/test-your-machines.md.
+ * guards. No side effect runs, and time and random numbers are fixed. See docs/test-your-machines.md.
  *
  * @param misplaced XState's graph functions take their options here. It is refused, because JavaScript would ignore it
  * @throws TypeError without a machine, with a second argument, or for an unknown option or actor
@@ -67,14 +67,15 @@ export function pathsOf<M extends AnyStateMachine>(
   const { real } = exploration;
   checkNames(real);
   const gaps = withFixedReadings(() => findGaps(exploration));
-  const report = withFixedReadings(() => formatReport(exploration, gaps));
+  const plans = withoutConsole(() => planPaths(exploration));
+  const report = withFixedReadings(() => formatReport(exploration, gaps, plans));
   if (hasFailed(exploration, gaps)) {
     const [failure] = real.failures.values();
     throw new Error(report, failure && 'cause' in failure ? { cause: failure.cause } : {});
   }
   return {
     states: real.states,
-    paths: listPaths(exploration) as FoundPath<M>[],
+    paths: toPaths(plans) as FoundPath<M>[],
     cutOff: gaps.cutOff?.text ?? gaps.lastCutOff,
     unreached: [...gaps.states, ...gaps.requests, ...(gaps.lastCutOff === null ? [] : [gaps.lastCutOff])],
     report,
@@ -107,10 +108,10 @@ export function takePath<M extends AnyStateMachine>(
 
 /** @throws TypeError for an abstract path */
 export function refuseAbstract(path: object): void {
-  const { kind, name } = path as Partial<FoundPath<AnyStateMachine>>;
-  if (kind === 'abstract')
+  const found = path as Partial<FoundPath<AnyStateMachine>>;
+  if (found.kind === 'abstract')
     throw new TypeError(
-      `the machine cannot run the path "${name}"; give examples to pathsOf, or keep only the paths whose kind is 'real'`,
+      `the machine cannot run the path "${found.name}"; give examples to pathsOf, or keep only the paths whose kind is 'real'`,
     );
 }
 

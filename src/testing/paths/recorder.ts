@@ -1,4 +1,4 @@
-import { type AnyMachineSnapshot, type AnyStateMachine, and, or } from 'xstate';
+import { type AnyActorScope, type AnyMachineSnapshot, type AnyStateMachine, and, or } from 'xstate';
 import { checkXStateVersion } from '../../runtime/introspection/machines.ts';
 import { buildBounded, configOf, setTransitions, transitionList } from './config.ts';
 import { initialStatesOf, type NamedTransition, transitionsOf } from './names.ts';
@@ -90,5 +90,27 @@ function withObservedGuards<M extends AnyStateMachine>(
     guards[guard] = and([evaluate, () => onGuard(named, result)]);
     setTransitions(config, node, event, list.with(index, { ...list[index], guard }));
   }
-  return buildBounded(config, machine).provide({ guards } as never) as M;
+  return buildBounded(config, machine).provide({ guards, actions: announceBuiltIns(machine) } as never) as M;
+}
+
+/** XState's executor sees neither the name of a built-in action, such as an `assign` in `setup`, nor its parameters. */
+function announceBuiltIns({ implementations }: AnyStateMachine): object {
+  const builtIns = Object.entries(implementations.actions).filter(
+    ([, action]) => 'resolve' in Object(action),
+  );
+  return Object.fromEntries(
+    builtIns.map(([type, action]) => {
+      const resolve = (
+        scope: AnyActorScope,
+        snapshot: unknown,
+        info: never,
+        params: never,
+        ...rest: unknown[]
+      ) => {
+        scope.actionExecutor({ type, info, params, exec: undefined });
+        return Object(action).resolve(scope, snapshot, info, params, ...rest);
+      };
+      return [type, Object.assign(() => {}, action, { resolve })];
+    }),
+  );
 }

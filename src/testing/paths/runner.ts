@@ -52,6 +52,10 @@ export function createTrace(): Trace {
   return { taken: [], refused: [], microsteps: [], missing: new Set(), assumes: [] };
 }
 
+export function listEventless({ taken }: Trace): NamedTransition[] {
+  return taken.filter(({ event }) => event === null);
+}
+
 export function tryStep(stepper: PureStepper<AnyStateMachine>, trigger: Trigger, trace: Trace): Outcome {
   try {
     const { snapshot } =

@@ -1,5 +1,5 @@
 import type { AnyMachineSnapshot } from 'xstate';
-import { pendingOf } from './pending.ts';
+import { pendingOf, timerOf } from './pending.ts';
 import type { Visit } from './visit.ts';
 
 /**
@@ -49,7 +49,7 @@ function listConstraints(visits: readonly Visit[]): Constraint[] {
   for (const [step, { via, state }] of visits.entries()) {
     const precede = (timer: StartedTimer, marginMs: number) =>
       constraints.push({ earlier: step, later: timer.step, gapMs: marginMs - timer.delayMs });
-    const fired = (via?.isLate ? previous : running).get(via?.event.type ?? '');
+    const fired = (via?.isLate ? previous : running).get(timerOf(via?.event) ?? '');
     if (step > 0) constraints.push({ earlier: step - 1, later: step, gapMs: 0 });
     if (fired !== undefined) {
       constraints.push({ earlier: fired.step, later: step, gapMs: fired.delayMs });
@@ -65,7 +65,7 @@ function listConstraints(visits: readonly Visit[]): Constraint[] {
     previous = running;
     running = advance(running, state, step);
     const next = visits[step + 1]?.via;
-    const endsTick = fired !== undefined && (next?.isLate || !running.has(next?.event.type ?? ''));
+    const endsTick = fired !== undefined && (next?.isLate || !running.has(timerOf(next?.event) ?? ''));
     if (endsTick) for (const timer of running.values()) precede(timer, 1);
   }
   return constraints;
@@ -74,7 +74,7 @@ function listConstraints(visits: readonly Visit[]): Constraint[] {
 /** The running timers after a step. */
 function advance(before: ReadonlyMap<string, StartedTimer>, state: AnyMachineSnapshot, step: number) {
   const timers = new Map(before);
-  for (const { id, delayMs } of pendingOf(state).startedTimers) {
+  for (const { id, delayMs } of pendingOf(state).last.timers) {
     timers.delete(id);
     timers.set(id, { step, delayMs });
   }

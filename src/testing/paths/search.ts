@@ -1,13 +1,15 @@
 import type { AnyEventObject, AnyMachineSnapshot, AnyStateMachine } from 'xstate';
 import { messageOf } from '../../util/format.ts';
-import { compareChildren, isExample, isPromise, listChildren } from './events.ts';
+import { isExample, isPromise, listAbandoned, listChildren } from './events.ts';
 import { Goals } from './goals.ts';
+import { InPlaceChanges } from './in-place.ts';
 import { listLateVisits } from './late.ts';
 import { trackMissing, watchFields } from './missing.ts';
 import type { PartialModel } from './model.ts';
-import { isDelay, pendingOf, withPending } from './pending.ts';
-import { isRecorded, occasionOf, type Runner, type Trace } from './runner.ts';
+import { type Pending, pendingOf, timerOf, withPending } from './pending.ts';
+import { isRecorded, listEventless, occasionOf, type Runner, type Trace } from './runner.ts';
 import { FieldValues, serializeControlState } from './serialize.ts';
+import { isOwnChart } from './stepper.ts';
 import type { Timers } from './timers.ts';
 import { listMoves, type Move, type Visit } from './visit.ts';
 
@@ -32,8 +34,11 @@ const WORK_PER_STATE = 1200;
 const WORK_PER_MICROSTEP = 400;
 const WORK_PER_CHILD = 100;
 const WORK_PER_ZONE = 5;
+const WORK_PER_TIMER_TRIPLE = 0.05;
 /** After so many returns to a known state with other times, the search merges the zones of each state. */
 const MAX_EXACT_ZONES = 500;
+/** A machine may start another timer at each click. The search returns to a known state with only so many of one event. */
+export const MAX_TIMERS_PER_EVENT = 2;
 /** Ends a loop of timers without a delay. */
 const MAX_TIMERS_PER_TICK = 100;
 
@@ -56,6 +61,9 @@ export class Search {
   /** The steps that throw after their path has read missing data. */
   readonly excused = new Map<string, Failure>();
   readonly values = new FieldValues();
+  readonly inPlace: InPlaceChanges;
+  /** The types of the delayed events whose further copies the search has not followed. */
+  readonly crowdedEvents = new Set<string>();
   isCutOff = false;
   /** Whether any step has thrown, with or without missing data. */
   hasBlockedSteps = false;
@@ -70,8 +78,6 @@ export class Search {
   /** The state of each visit, with its running timers and ended children. */
   readonly #places = new Map<Visit, string>();
   readonly #expandedPlaces = new Set<string>();
-  /** The context of each visit, as it was when the search found it. Empty with `serialize`. */
-  readonly #contexts = new Map<object, ReturnType<FieldValues['numbersOf']>>();
   #work = 0;
   #zoneReturns = 0;
 
@@ -84,22 +90,16 @@ export class Search {
     this.#isRecorded = isRecorded(model);
     this.#inputs = inputs;
     this.#maxStates = maxStates * inputs.length;
+    // The charts of this project are pure, and their searches are large.
+    const isPure = isOwnChart(model.machine);
+    this.inPlace = new InPlaceChanges((field) => isPure || model.maxValues?.[field] === 0);
     this.#run(sought);
+    this.inPlace.checkAll();
   }
 
   /** The number of different states. */
   get states(): number {
     return this.#known.size;
-  }
-
-  /** The context fields that a step has changed in place. Paths share their states, so that falsifies the search. */
-  findMutatedFields(): string[] {
-    this.values.forgetIdentities();
-    const mutated = [...this.#contexts].flatMap(([context, before]) => {
-      const now = this.values.numbersOf(context, this.model.maxValues);
-      return Object.keys({ ...before, ...now }).filter((field) => before[field] !== now[field]);
-    });
-    return [...new Set(mutated)];
   }
 
   #run(sought: readonly string[] | null): void {
@@ -128,6 +128,7 @@ export class Search {
     for (const { visit, trace } of this.#compute(move)) {
       const goals = this.goals.cover(visit, trace);
       const isNovel = this.goals.approachesDone(visit) || goals.length > 0 || move.via === null;
+      for (const state of pendingOf(visit.state).last.passed) this.#checkInvariants({ ...visit, state });
       this.#checkInvariants(visit);
       const isKept = isWanted || (move.via === null ? trace.assumes.length > 0 : goals.length > 0);
       const end = isKept ? this.#settle({ visit, goals }) : null;
@@ -144,7 +145,7 @@ export class Search {
     for (let count = 0; visit.timing === 'mid-tick' && count < MAX_TIMERS_PER_TICK; count += 1) {
       const possible = this.#runner.eventsIn(visit.state);
       const { timers } = pendingOf(visit.state);
-      const due = possible.find(({ type }) => timers.canFire(type));
+      const due = possible.find((event) => timers.canFire(timerOf(event) ?? ''));
       const [next] = due === undefined ? [] : this.#compute(follow(visit, due, possible));
       if (next === undefined) break;
       visit = next.visit;
@@ -167,28 +168,33 @@ export class Search {
     const trigger =
       via === null ? { input: this.#inputs[input] } : { state: via.from.state, event: via.event };
     const earlier = via?.from.missing ?? [];
-    return this.#runner.run(trigger).flatMap((outcome) => {
-      const { trace } = outcome;
-      this.#work += WORK_PER_CHILD * Object.keys(via?.from.state.children ?? {}).length;
-      this.#work += WORK_PER_MICROSTEP * trace.microsteps.length;
-      for (const one of trace.missing) if (!this.missing.has(one)) this.missing.set(one, move);
-      if ('state' in outcome) {
-        const { state } = outcome;
-        const missing = trace.missing.size === 0 ? earlier : [...new Set([...earlier, ...trace.missing])];
-        const marks = { abandoned: this.#listAbandoned(move, state), timing: timingOf(move, state) };
-        return [{ visit: { ...move, state, missing, assumes: trace.assumes, ...marks }, trace }];
-      }
-      const { cause } = outcome;
-      this.hasBlockedSteps = true;
-      this.#work += 2 * WORK_PER_MICROSTEP;
-      const key = `${via?.event.type} ${messageOf(cause).replace(/\d+/g, '')}`;
-      if (this.failures.has(key) || trace.missing.size > 0) return [];
-      const isExcused = earlier.length > 0 && !isExample(via!.event) && !this.#throwsWithAnyData(via!);
-      const failures = isExcused ? this.excused : this.failures;
-      if (!failures.has(key))
-        failures.set(key, { text: `A step throws: ${messageOf(cause)}`, step: move, cause });
-      return [];
-    });
+    const context = via === null ? this.model.machine.config.context : via.from.state.context;
+    return this.inPlace
+      .watch(Object(context), () => this.#runner.run(trigger))
+      .flatMap((outcome) => {
+        const { trace } = outcome;
+        this.#work += WORK_PER_CHILD * Object.keys(via?.from.state.children ?? {}).length;
+        this.#work += WORK_PER_TIMER_TRIPLE * pendingOf(via?.from.state).timers.running.length ** 3;
+        this.#work += WORK_PER_MICROSTEP * trace.microsteps.length;
+        for (const one of trace.missing) if (!this.missing.has(one)) this.missing.set(one, move);
+        if ('state' in outcome) {
+          const { state } = outcome;
+          const missing = trace.missing.size === 0 ? earlier : [...new Set([...earlier, ...trace.missing])];
+          const marks = { abandoned: this.#listAbandoned(move, state), timing: timingOf(move, state) };
+          const eventless = listEventless(trace);
+          return [{ visit: { ...move, state, missing, assumes: trace.assumes, eventless, ...marks }, trace }];
+        }
+        const { cause } = outcome;
+        this.hasBlockedSteps = true;
+        this.#work += 2 * WORK_PER_MICROSTEP;
+        const key = `${via?.event.type} ${messageOf(cause).replace(/\d+/g, '')}`;
+        if (this.failures.has(key) || trace.missing.size > 0) return [];
+        const isExcused = earlier.length > 0 && !isExample(via!.event) && !this.#throwsWithAnyData(via!);
+        const failures = isExcused ? this.excused : this.failures;
+        if (!failures.has(key))
+          failures.set(key, { text: `A step throws: ${messageOf(cause)}`, step: move, cause });
+        return [];
+      });
   }
 
   /** Whether a step after missing data still throws if it sees only the context that this data cannot have affected. */
@@ -205,7 +211,7 @@ export class Search {
 
   #listAbandoned({ via }: Move, state: AnyMachineSnapshot): Visit['abandoned'] {
     if (via === null || occasionOf(this.model) !== 'any') return [];
-    const { abandoned } = compareChildren(via.from.state, via.event, state);
+    const abandoned = listAbandoned(via.from.state, via.event, state);
     const promises = abandoned.filter((child) => isPromise(child, via.from.state));
     return promises.length > 0 ? promises : via.from.abandoned;
   }
@@ -236,7 +242,15 @@ export class Search {
     const key = `${input} ${serialize ? serialize(state) : serializeControlState(state, maxValues !== undefined) + JSON.stringify(numbers)}`;
     const known = this.#known.get(key) ?? new Map<string, readonly Timers[]>();
     const pending = pendingOf(state);
-    const running = `${idsOf(pending.timers.running)} ${pending.ended}`;
+    const crowded = known.size > 0 && !isNovel ? findCrowdedEvent(pending) : undefined;
+    if (crowded !== undefined) {
+      this.crowdedEvents.add(crowded);
+      return null;
+    }
+    const timers = pending.timers.running.map(
+      ({ id }) => `${id}${pending.scheduled.get(id)!.isCancellable ? '' : '!'}`,
+    );
+    const running = `${timers} ${pending.ended}`;
     const variant = `${running} ${timing} ${visit.missing.length > 0} ${idsOf(visit.abandoned)}`;
     const zones = known.get(variant) ?? [];
     if (known.size === 0 || this.#isRecorded) this.#work += key.length + WORK_PER_ZONE * zones.length;
@@ -252,7 +266,6 @@ export class Search {
       : visit;
     if (known.size === 0 && timing === 'settled') this.farthest[input] = added;
     this.#known.set(key, known.set(variant, merged ? [merged] : all));
-    if (numbers !== null && !this.#contexts.has(state.context)) this.#contexts.set(state.context, numbers);
     if (this.model.all) this.#places.set(added, `${key} ${running}`);
     this.visits.push(added);
     return added;
@@ -267,9 +280,17 @@ function idsOf(items: readonly { readonly id: string }[]): string {
   return items.map(({ id }) => id).join();
 }
 
+/** The type of an event for which the last step has started a timer, and which now has too many. */
+function findCrowdedEvent({ scheduled, last }: Pending): string | undefined {
+  const types = [...scheduled.values()].map(({ event }) => event.type);
+  return last.timers
+    .map(({ id }) => scheduled.get(id)?.event.type)
+    .find((type) => types.filter((other) => other === type).length > MAX_TIMERS_PER_EVENT);
+}
+
 function timingOf({ via }: Move, state: AnyMachineSnapshot): Visit['timing'] {
   if (via === null) return 'settled';
   if (via.from.timing === 'undrivable') return 'undrivable';
-  if (!isDelay(via.event.type)) return via.from.timing === 'settled' ? 'settled' : 'undrivable';
+  if (timerOf(via.event) === undefined) return via.from.timing === 'settled' ? 'settled' : 'undrivable';
   return state.status === 'active' && pendingOf(state).timers.isAnyDue ? 'mid-tick' : 'settled';
 }

@@ -31,11 +31,6 @@ export class FieldValues {
     }
     return numbers;
   }
-
-  /** Makes later calls notice objects that have changed since they were serialized. */
-  forgetIdentities(): void {
-    for (const { byIdentity } of this.#fields.values()) byIdentity.clear();
-  }
 }
 
 /**
@@ -62,13 +57,16 @@ function nameOf({ id, sessionId }: AnyActorRef): string {
 const identities = new WeakMap<object, number>();
 let identityCount = 0;
 
-function identify(value: object): number {
+function identifyObject(value: object): number {
   if (!identities.has(value)) identities.set(value, ++identityCount);
   return identities.get(value)!;
 }
 
-/** Keeps the differences that JSON loses, and that the model checker sees: classes, sets, maps, errors and `undefined`. */
-function serializeExactly(root: unknown): string {
+/**
+ * Keeps the differences that JSON loses, and that the model checker sees: classes, sets, maps, errors and `undefined`.
+ * @param identify numbers the functions, and the objects whose state cannot be read
+ */
+export function serializeExactly(root: unknown, identify = identifyObject): string {
   // An object that lies on a cycle keeps its number. Otherwise a graph would take exponential time.
   const numbers = new Map<object, number>();
   let references = 0;
@@ -82,7 +80,7 @@ function serializeExactly(root: unknown): string {
     }
     const referencesBefore = references;
     numbers.set(value, numbers.size);
-    const parts = listParts(value).map(serialize);
+    const parts = listParts(value, identify).map(serialize);
     if (references === referencesBefore) numbers.delete(value);
     return `${Object.getPrototypeOf(value)?.constructor?.name}(${parts.join()})`;
   }
@@ -93,8 +91,10 @@ export function isActor(value: object): value is AnyActorRef {
   return Object.hasOwn(value, 'sessionId') && 'getSnapshot' in value;
 }
 
-function listParts(value: object): readonly unknown[] {
-  if (Array.isArray(value) || value instanceof Set || value instanceof Map) return [...value];
+/** The values that make up the state of an object. */
+export function listParts(value: object, identify = identifyObject): readonly unknown[] {
+  if (Array.isArray(value) || value instanceof Set) return [...value];
+  if (value instanceof Map) return [...value.keys(), ...value.values()];
   if (value instanceof URLSearchParams) return [...value];
   // The fields of an actor lead to its whole system.
   if (isActor(value)) return [nameOf(value)];

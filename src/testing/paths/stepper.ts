@@ -1,26 +1,14 @@
-import {
-  type AnyActor,
-  type AnyActorScope,
-  type AnyEventObject,
-  type AnyMachineSnapshot,
-  type AnyStateMachine,
-  createActor,
-  type EmittedFrom,
-  fromTransition,
-  type InspectedMicrostepEvent,
-  type InspectionEvent,
-  type SnapshotFrom,
-} from 'xstate';
+import type { AnyMachineSnapshot, AnyStateMachine, EmittedFrom, SnapshotFrom } from 'xstate';
 import { createSeededReadings, withReadings } from '../../host/virtual-globals.ts';
 import { checkXStateVersion, listStates } from '../../runtime/introspection/machines.ts';
 import { type ChartStep, createStepper, type Stepper } from '../../runtime/step.ts';
-import { noteMissing } from './missing.ts';
+import { ActorStep } from './actor-step.ts';
 import { typeName } from './names.ts';
-import { pendingOf, type ResolvedAction, trackPending } from './pending.ts';
+import { afterIdleStep, pendingOf } from './pending.ts';
 import { findFreeSeed, recordSeed } from './seeds.ts';
+import { type OnMicrostep, StepSystem } from './step-system.ts';
 
 export type PureStepper<M extends AnyStateMachine> = Pick<Stepper<M>, 'start' | 'step'>;
-type OnMicrostep = (microstep: InspectedMicrostepEvent) => void;
 
 /** 2030-01-01T00:00Z. Machines often test whether a timestamp is set, so it is not 0. */
 const FIXED_TIME_MS = 1_893_456_000_000;
@@ -54,95 +42,39 @@ export function isOwnChart({ root, implementations }: AnyStateMachine): boolean 
   });
 }
 
-/** The logic of `self` and its parent, which are never started. */
-const IDLE = fromTransition(() => null, null);
-
 /**
- * Steps a machine as XState's `transition()` does: no actor is started, no time passes, and no action with side effects
- * is executed. Unlike that function, it reports microsteps, does not run the context factory again for each step, and
- * leaves a finished machine unchanged, as an actor does. Time and random numbers are fixed, and `pendingOf` gives the
- * timers of each snapshot.
+ * Steps a machine as a started actor does, with its mailbox, but no time passes and no action with side effects is
+ * executed. It reports the machine's own microsteps, and leaves a finished machine unchanged. Time and random numbers are
+ * fixed, and `pendingOf` gives the timers of each snapshot.
  */
 export function createXStateStepper<M extends AnyStateMachine>(
   machine: M,
   onMicrostep?: OnMicrostep,
 ): PureStepper<M> {
-  const inspect = (inspection: InspectionEvent) => {
-    if (inspection.type === '@xstate.microstep') onMicrostep?.(inspection);
-  };
+  const system = new StepSystem(machine.id, onMicrostep);
 
-  // The parent lets a child machine use `sendParent`.
-  const createSelf = () => createActor(IDLE, { id: machine.id, parent: createActor(IDLE, { inspect }) });
-  let self = createSelf();
-
-  function run(
-    before: AnyMachineSnapshot | undefined,
-    event: AnyEventObject,
-    compute: (scope: AnyActorScope) => AnyMachineSnapshot,
-  ): ChartStep<M> {
-    // A system refuses a `systemId` that another path has registered.
-    if (Object.keys(self.system.getAll()).length > 0) self = createSelf();
-    const { system } = self;
-    const getAll = () => ({ ...listRegistered(before), ...system.getAll() });
-    let absentId: string | undefined;
-    const get = (id: string) => {
-      const actor = getAll()[id];
-      if (actor === undefined) absentId = id;
-      return actor;
-    };
-    self.getSnapshot = () => before as never;
-    const actions: ResolvedAction[] = [];
-    const scope: AnyActorScope = {
-      self,
-      id: self.id,
-      sessionId: self.sessionId,
-      system: Object.assign(Object.create(system), { getAll, get }),
-      logger() {},
-      defer() {},
-      emit() {},
-      stopChild() {},
-      actionExecutor: (action) => void actions.push(action),
-    };
+  function run(before: AnyMachineSnapshot | undefined, take: (step: ActorStep) => void): ChartStep<M> {
+    const step = new ActorStep(machine, system, before);
     let { seeded } = pendingOf(before);
     let seed: number | undefined;
-    let after: AnyMachineSnapshot | undefined;
-    try {
-      after = withFixedReadings(
-        () => compute(scope),
-        () => (seed ??= findFreeSeed(seeded, before)),
-      );
-    } finally {
-      // In an application, the machine may be part of a larger system.
-      if (absentId !== undefined && (after === undefined || after.status === 'error'))
-        noteMissing(`the actor with the systemId "${absentId}" (invoke it in the machine)`);
-    }
-    if (seed !== undefined) seeded = recordSeed(seeded, seed, before, after);
-    const emits = actions.filter(({ type }) => type === 'xstate.emit');
+    withFixedReadings(
+      () => take(step),
+      () => (seed ??= findFreeSeed(seeded, before)),
+    );
+    if (seed !== undefined) seeded = recordSeed(seeded, seed, before, step.snapshot);
     return {
-      snapshot: trackPending(before, event, actions, after, seeded) as SnapshotFrom<M>,
-      effects: emits.map(({ params }): EmittedFrom<M> => Object(params).event),
+      snapshot: step.finish(seeded, seed ?? 0) as SnapshotFrom<M>,
+      effects: step.emitted as EmittedFrom<M>[],
     };
   }
 
   return throwingAtStart({
-    start: (input) =>
-      run(undefined, { type: 'xstate.init' }, (scope) => machine.getInitialSnapshot(scope, input)),
+    start: (input) => run(undefined, (step) => step.start(input)),
     step: (snapshot, event) =>
       (snapshot as AnyMachineSnapshot).status === 'active'
-        ? run(snapshot, event, (scope) => machine.transition(snapshot, event, scope))
-        : { snapshot, effects: [] },
+        ? run(snapshot, (step) => step.send(event))
+        : { snapshot: afterIdleStep(snapshot) as SnapshotFrom<M>, effects: [] },
   });
-}
-
-/** The descendants of a snapshot that have a `systemId`. */
-function listRegistered(snapshot: unknown): Record<string, AnyActor> {
-  const children: (AnyActor | undefined)[] = Object.values(Object(snapshot).children ?? {});
-  const registered: Record<string, AnyActor> = {};
-  for (const child of children) {
-    if (child?.systemId !== undefined) registered[child.systemId] = child;
-    Object.assign(registered, listRegistered(child?.getSnapshot()));
-  }
-  return registered;
 }
 
 /** XState does not throw an error of the first step, but stores it in the snapshot. */

@@ -6,10 +6,11 @@ import type {
   SnapshotFrom,
 } from 'xstate';
 import { isComputedDelay } from './chart-runner.ts';
-import { compareChildren } from './events.ts';
-import { endedChildOf, isDelay } from './pending.ts';
+import { listAbandoned } from './events.ts';
+import { stateName } from './names.ts';
+import { endedChildOf, type NamedAction, pendingOf, timerOf } from './pending.ts';
 import type { Assumption } from './runner.ts';
-import { listRunningTimers } from './schedule.ts';
+import { listRunningTimers, schedule } from './schedule.ts';
 import type { Visit } from './visit.ts';
 
 /** The call of an invoked or spawned actor that a step belongs to. */
@@ -32,12 +33,30 @@ type Action<Event> =
   /** The actor reports its progress to `onSnapshot`. */
   | ({ readonly kind: 'snapshot'; readonly snapshot: unknown } & Call);
 
-/** How often the path has started each actor, up to the end of this step. */
-type Calls = { readonly calls: { readonly [actor: string]: number } };
+/** An actor that a step has invoked or spawned. */
+type StartedActor = Omit<Call, 'isLate'> & {
+  /** Undefined if the actor has no implementation, and on an abstract path if a function computes it. */
+  readonly input: unknown;
+};
 
-/** A step that the machine has taken, and the snapshot after it. */
-export type RealStep<M extends AnyStateMachine> = Action<EventFromLogic<M>> &
-  Calls & { readonly state: SnapshotFrom<M> };
+/** An eventless transition, by the paths of its states, such as `cart.paying`. */
+type EventlessTransition = { readonly source: string; readonly targets: readonly string[] };
+
+/** What the machine does in a step, or at its start. Each list is in the order of execution. */
+type Effects = {
+  /** The actions that have a name. On an abstract path, parameters that a function computes are undefined. */
+  readonly actions: readonly NamedAction[];
+  readonly started: readonly StartedActor[];
+  readonly eventless: readonly EventlessTransition[];
+  /** How often the path has started each actor, up to the end of this step. */
+  readonly calls: { readonly [actor: string]: number };
+};
+
+/** What the machine has done at its start or in a step, and the snapshot after that. */
+export type RealOutcome<M extends AnyStateMachine> = Effects & { readonly state: SnapshotFrom<M> };
+
+/** A step that the machine has taken. */
+export type RealStep<M extends AnyStateMachine> = Action<EventFromLogic<M>> & RealOutcome<M>;
 
 /** The active states of a chart. There is no context, because no function of the machine has run. */
 export type AbstractState<M extends AnyStateMachine> = Pick<
@@ -45,52 +64,80 @@ export type AbstractState<M extends AnyStateMachine> = Pick<
   'value' | 'status' | 'matches' | 'hasTag' | 'getMeta'
 > & { readonly context?: undefined };
 
+/** What the chart does at its start or in a step, and the state after that. */
+export type AbstractOutcome<M extends AnyStateMachine> = Effects & {
+  readonly state: AbstractState<M>;
+  /** The test must choose data with which these guards have these results. */
+  readonly assumes: readonly Assumption[];
+};
+
 /** A step through the chart. Its event, result or error has no data. */
 export type AbstractStep<M extends AnyStateMachine> = (
   | Action<{ readonly type: EventFromLogic<M>['type'] }>
   /** Waits for a named delay whose length the machine computes. */
   | { readonly kind: 'delay'; readonly delay: string }
 ) &
-  Calls & {
-    readonly state: AbstractState<M>;
-    /** The test must choose data with which these guards have these results. */
-    readonly assumes: readonly Assumption[];
-  };
+  AbstractOutcome<M>;
 
-type AnyStep = (Action<AnyEventObject> | { readonly kind: 'delay'; readonly delay: string }) &
-  Calls & { readonly state: AnyMachineSnapshot; readonly assumes: readonly Assumption[] };
+export type AnyOutcome = Effects & {
+  readonly state: AnyMachineSnapshot;
+  readonly assumes: readonly Assumption[];
+};
+type AnyStep = (Action<AnyEventObject> | { readonly kind: 'delay'; readonly delay: string }) & AnyOutcome;
 
 /**
- * The steps of a path. Timers of the same millisecond share one wait. An event that must not come at once gets a wait
- * before it.
- *
- * @param timesMs the time of each visit
+ * The start and the steps of a path. Timers of the same millisecond share one wait. An event that must not come at once
+ * gets a wait before it.
  */
 export function listSteps(
   machine: AnyStateMachine,
   visits: readonly Visit[],
-  timesMs: readonly number[],
-): AnyStep[] {
-  const steps: AnyStep[] = [];
+): { readonly start: AnyOutcome; readonly steps: AnyStep[] } {
+  const { timesMs } = schedule(visits);
   const log = new CallLog();
-  for (const [index, { via, state, assumes }] of visits.entries()) {
-    if (via === null) {
-      log.record(undefined, undefined, state);
-      continue;
-    }
-    const { from, event, isLate = false } = via;
+  const stayIn = (state: AnyMachineSnapshot): AnyOutcome => ({
+    state,
+    calls: log.counts,
+    actions: [],
+    started: [],
+    eventless: [],
+    assumes: [],
+  });
+  const start = toOutcome(visits[0]!, log);
+  const steps: AnyStep[] = [];
+  for (const [index, visit] of visits.entries()) {
+    if (visit.via === null) continue;
+    const { from, isLate = false } = visit.via;
     const waitMs = timesMs[index]! - timesMs[index - 1]!;
-    const action = toAction(machine, via, waitMs, (id) => ({ ...log.find(id, isLate), isLate }));
-    if (action.kind !== 'wait' && waitMs > 0)
-      steps.push({ kind: 'wait', waitMs, state: from.state, calls: log.counts, assumes: [] });
-    if (!isLate) log.record(from.state, event, state);
-    const step = { ...action, state, calls: log.counts, assumes };
+    const action = toAction(machine, visit.via, waitMs, (id) => ({ ...log.find(id, isLate), isLate }));
+    if (action.kind !== 'wait' && waitMs > 0) steps.push({ kind: 'wait', waitMs, ...stayIn(from.state) });
+    const outcome = isLate ? stayIn(visit.state) : toOutcome(visit, log);
     const last = steps.at(-1);
     if (action.kind === 'wait' && waitMs === 0 && last?.kind === 'wait')
-      steps.splice(-1, 1, { ...last, state, calls: log.counts, assumes: [...last.assumes, ...assumes] });
-    else steps.push(step);
+      steps.splice(-1, 1, { ...last, ...concatOutcomes(last, outcome) });
+    else steps.push({ ...action, ...outcome });
   }
-  return steps;
+  return { start, steps };
+}
+
+function toOutcome(visit: Visit, log: CallLog): AnyOutcome {
+  const { state, assumes } = visit;
+  const started = log.record(visit);
+  const eventless = visit.eventless.map(({ node, transition }) => ({
+    source: stateName(node),
+    targets: (transition.target ?? []).map(stateName),
+  }));
+  return { state, calls: log.counts, actions: pendingOf(state).last.actions, started, eventless, assumes };
+}
+
+function concatOutcomes(first: AnyOutcome, second: AnyOutcome): AnyOutcome {
+  return {
+    ...second,
+    actions: [...first.actions, ...second.actions],
+    started: [...first.started, ...second.started],
+    eventless: [...first.eventless, ...second.eventless],
+    assumes: [...first.assumes, ...second.assumes],
+  };
 }
 
 function toAction(
@@ -100,10 +147,11 @@ function toAction(
   callOf: (id: string) => Call,
 ): Action<AnyEventObject> | { readonly kind: 'delay'; readonly delay: string } {
   const { type } = event;
-  if (isDelay(type)) {
+  const timer = timerOf(event);
+  if (timer !== undefined) {
     const { delay } =
       from.state._nodes.flatMap(({ after }) => after).find((one) => one.eventType === type) ?? {};
-    const isTimed = waitMs > 0 || listRunningTimers(from.state).includes(type);
+    const isTimed = waitMs > 0 || listRunningTimers(from.state).includes(timer);
     return !isTimed && isComputedDelay(machine, delay) ? { kind: 'delay', delay } : { kind: 'wait', waitMs };
   }
   const reporting = /^xstate\.snapshot\.(.*)$/s.exec(type)?.[1];
@@ -117,22 +165,20 @@ function toAction(
 
 /** Numbers the calls of each actor along a path. */
 class CallLog {
-  counts: Calls['calls'] = {};
+  counts: Effects['calls'] = {};
   readonly #running = new Map<string, Omit<Call, 'isLate'>>();
   readonly #abandoned = new Map<string, Omit<Call, 'isLate'>>();
 
-  record(
-    before: AnyMachineSnapshot | undefined,
-    event: AnyEventObject | undefined,
-    after: AnyMachineSnapshot,
-  ) {
-    const { started, abandoned } = compareChildren(before, event, after);
-    for (const { id } of abandoned) this.#abandoned.set(id, this.find(id, false));
-    for (const { id, name } of started) {
+  /** @returns the actors that the step has started */
+  record({ via, state }: Visit): StartedActor[] {
+    for (const { id } of via === null ? [] : listAbandoned(via.from.state, via.event, state))
+      this.#abandoned.set(id, this.find(id, false));
+    return pendingOf(state).last.children.map(({ id, name, input }) => {
       const call = Object.hasOwn(this.counts, name) ? this.counts[name]! : 0;
       this.#running.set(id, { actor: name, call });
       this.counts = { ...this.counts, [name]: call + 1 };
-    }
+      return { actor: name, call, input };
+    });
   }
 
   /** A chart without data knows a spawned actor only by its id. */

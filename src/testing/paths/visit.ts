@@ -1,5 +1,6 @@
 import type { AnyEventObject, AnyMachineSnapshot } from 'xstate';
 import type { Child } from './events.ts';
+import type { NamedTransition } from './names.ts';
 import type { Assumption } from './runner.ts';
 
 /** The last step of a path. Paths share their beginnings, or a long chain of states would take quadratic memory. */
@@ -23,6 +24,8 @@ export type Visit = Move & {
   /** The missing data that the path has read so far. */
   readonly missing: readonly string[];
   readonly assumes: readonly Assumption[];
+  /** The eventless transitions of this step. */
+  readonly eventless: readonly NamedTransition[];
   /** With `all`, the promises that the path has abandoned most recently. */
   readonly abandoned: readonly Child[];
   /**

@@ -2,6 +2,7 @@ import type { AnyStateMachine } from 'xstate';
 import { withoutConsole } from '../../../host/virtual-globals.ts';
 import { MISSING_INPUT, watchFields } from '../../../testing/paths/missing.ts';
 import type { PartialModel } from '../../../testing/paths/model.ts';
+import { timerOf } from '../../../testing/paths/pending.ts';
 import { createMachineRunner } from '../../../testing/paths/runner.ts';
 import { Search } from '../../../testing/paths/search.ts';
 import { withFixedReadings } from '../../../testing/paths/stepper.ts';
@@ -29,7 +30,9 @@ function searchForBugs(model: PartialModel<AnyStateMachine>): Bug[] {
   return [...search.failures.values()].flatMap(({ cause, step }) => {
     // For a guard, XState puts a line with its name before the message.
     const message = messageOf(cause).trim().split('\n').at(-1)!;
-    const events = listMoves(step).filter(({ via }) => via !== null && !via.event.type.startsWith('xstate.'));
+    const events = listMoves(step).filter(
+      ({ via }) => via !== null && !via.event.type.startsWith('xstate.') && timerOf(via.event) === undefined,
+    );
     return message === '' ? [] : [{ message, events: events.length }];
   });
 }

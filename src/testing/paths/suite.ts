@@ -1,0 +1,53 @@
+import { timerOf } from './pending.ts';
+import { schedule } from './schedule.ts';
+import { listMoves, type Visit } from './visit.ts';
+
+/** A sequence of steps in a prefix tree. */
+type Prefix = Map<unknown, Prefix>;
+
+/** Leaves out each path with which another one begins, and each repetition. A test checks every step of its path. */
+export function omitPrefixes<T>(paths: readonly T[], endOf: (path: T) => Visit): T[] {
+  const root: Prefix = new Map();
+  const prefixes = new Map<Visit, Prefix>();
+  function findPrefix(last: Visit): Prefix {
+    const unknown: Visit[] = [];
+    for (let visit: Visit | undefined = last; visit && !prefixes.has(visit); visit = visit.via?.from)
+      unknown.push(visit);
+    for (const visit of unknown.reverse()) {
+      const parent = visit.via === null ? root : prefixes.get(visit.via.from)!;
+      prefixes.set(visit, listKeys(visit).reduce(descend, parent));
+    }
+    return prefixes.get(last)!;
+  }
+  const ends = paths.map((path) => findPrefix(endOf(path)));
+  const taken = new Set<Prefix>();
+  return paths.filter((_, index) => ends[index]!.size === 0 && taken.size < taken.add(ends[index]!).size);
+}
+
+function descend(prefix: Prefix, key: unknown): Prefix {
+  if (!prefix.has(key)) prefix.set(key, new Map());
+  return prefix.get(key)!;
+}
+
+/** What distinguishes a step from the others in the same state. The search may compute the step of a timer twice. */
+function listKeys(visit: Visit): unknown[] {
+  const { via, input, assumes } = visit;
+  const results = assumes.length === 0 ? [] : [JSON.stringify(assumes)];
+  if (via === null) return [...results, input];
+  const timer = timerOf(via.event);
+  // One wait tries all cancelled timers that would be due at the same time.
+  if (timer !== undefined && via.isLate) return [schedule(listMoves(visit)).timesMs.at(-1)];
+  return [...results, timer ?? via.event];
+}
+
+/** Numbers the repetitions of a name, such as those of two long paths that differ only in the middle. */
+export function makeUnique(names: readonly string[]): string[] {
+  const taken = new Set(names);
+  const counts = new Map<string, number>();
+  return names.map((name) => {
+    let count = (counts.get(name) ?? 0) + 1;
+    while (count > 1 && taken.has(`${name} #${count}`)) count += 1;
+    counts.set(name, count);
+    return count === 1 ? name : `${name} #${count}`;
+  });
+}
