@@ -3,7 +3,7 @@ import { assign, fromPromise, setup } from 'xstate';
 
 export const checkout = setup({
   types: { context: {} as { attempts: number }, events: {} as { type: 'pay' } | { type: 'cancel' } },
-  actors: { charge: fromPromise(async () => 'receipt') },
+  actors: { charge: fromPromise<string, { attempt: number }>(async () => 'receipt') },
   actions: {
     countAttempt: assign({ attempts: ({ context }) => context.attempts + 1 }),
     startAgain: assign({ attempts: 0 }),
@@ -17,7 +17,12 @@ export const checkout = setup({
     cart: { on: { pay: 'paying' } },
     paying: {
       entry: 'countAttempt',
-      invoke: { src: 'charge', onDone: 'paid', onError: 'failed' },
+      invoke: {
+        src: 'charge',
+        input: ({ context }) => ({ attempt: context.attempts }),
+        onDone: 'paid',
+        onError: 'failed',
+      },
       after: { 10000: 'failed' },
     },
     failed: {

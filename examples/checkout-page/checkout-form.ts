@@ -1,6 +1,7 @@
 // The checkout of ../checkout.ts, written by hand without XState. The paths of that chart test it.
 
 export type Status = 'cart' | 'paying' | 'failed' | 'paid';
+type Charge = (input: { attempt: number }) => Promise<unknown>;
 
 const TIMEOUT_MS = 10_000;
 const RETRY_DELAY_MS = 2000;
@@ -9,13 +10,13 @@ const MAX_ATTEMPTS = 3;
 export class CheckoutForm {
   status: Status = 'cart';
   onChange = () => {};
-  readonly #charge: () => Promise<unknown>;
+  readonly #charge: Charge;
   #attempts = 0;
   #timer: ReturnType<typeof setTimeout> | undefined;
   /** The request whose reply still counts. */
   #request: Promise<unknown> | null = null;
 
-  constructor(charge: () => Promise<unknown>) {
+  constructor(charge: Charge) {
     this.#charge = charge;
   }
 
@@ -34,7 +35,7 @@ export class CheckoutForm {
     this.#attempts += 1;
     this.#enter('paying');
     this.#timer = setTimeout(() => this.#fail(), TIMEOUT_MS);
-    const request = this.#charge();
+    const request = this.#charge({ attempt: this.#attempts });
     this.#request = request;
     const isCurrent = () => this.#request === request;
     request.then(

@@ -1,4 +1,4 @@
-// Takes a path of the checkout's chart in a browser, and compares the page with the chart after each step.
+// Takes a path of the checkout's chart in a browser, and compares the page with the chart at the start and after each step.
 import assert from 'node:assert/strict';
 import { setTimeout } from 'node:timers/promises';
 import type { FoundPath } from 'actorum/testing';
@@ -22,7 +22,11 @@ const COUNT_REQUESTS = `{
  * @param url where index.html is served
  * @throws AssertionError at the first step after which the page differs from the chart
  */
-export async function drive(page: Page, url: string, { steps }: FoundPath<typeof checkout>): Promise<void> {
+export async function drive(
+  page: Page,
+  url: string,
+  { start, steps }: FoundPath<typeof checkout>,
+): Promise<void> {
   const charges: Route[] = [];
   await page.route('**/charge', (route) => void charges.push(route));
   await page.addInitScript(COUNT_REQUESTS);
@@ -36,17 +40,24 @@ export async function drive(page: Page, url: string, { steps }: FoundPath<typeof
     await until(() => page.evaluate(`requests.ended > ${ended}`));
   }
 
+  async function compare(step: number, { state, calls, started }: typeof start): Promise<void> {
+    const status = await page.getByRole('status').textContent();
+    const sent = await page.evaluate<number>('requests.sent');
+    assert.deepEqual(
+      { step, status, charges: sent },
+      { step, status: state.value, charges: calls.charge ?? 0 },
+    );
+    await until(async () => charges.length === sent);
+    for (const { call, input } of started) assert.deepEqual(charges[call]!.request().postDataJSON(), input);
+  }
+
+  await compare(0, start);
   for (const [index, step] of steps.entries()) {
     if (step.kind === 'event') await page.getByRole('button', { name: BUTTONS[step.event.type] }).click();
     if (step.kind === 'wait') await page.clock.runFor(step.waitMs);
     if (step.kind === 'result') await reply(step.call, 200);
     if (step.kind === 'failure') await reply(step.call, 502);
-    const status = await page.getByRole('status').textContent();
-    const sent = await page.evaluate<number>('requests.sent');
-    assert.deepEqual(
-      { step: index + 1, status, charges: sent },
-      { step: index + 1, status: step.state.value, charges: step.calls.charge ?? 0 },
-    );
+    await compare(index + 1, step);
   }
 }
 

@@ -31,6 +31,17 @@ export function onLauncherExit(stop: () => void): void {
 
 /** Whether the process was started with a flag that preloads a module, which may be a loader of TypeScript. */
 export function mayHaveOwnLoader(): boolean {
-  const flags = [...process.execArgv, process.env.NODE_OPTIONS].join(' ');
-  return /(^| )(-r|--require|--import|--(experimental-)?loader)\b/.test(flags);
+  return /(^| )(-r|--require|--import|--(experimental-)?loader)\b/.test(readNodeFlags());
+}
+
+/** The conditions for the `exports` of packages that Node's flags add. */
+export function listConditionFlags(): string[] {
+  return Array.from(
+    readNodeFlags().matchAll(/(?:^| )(?:-C|--conditions)[= ]+"?([^ "]+)/g),
+    ([, name]) => name!,
+  );
+}
+
+function readNodeFlags(): string {
+  return [...process.execArgv, process.env.NODE_OPTIONS].join(' ');
 }

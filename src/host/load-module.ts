@@ -2,10 +2,10 @@ import { existsSync, realpathSync, statSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { dirname, extname, isAbsolute, relative, resolve } from 'node:path';
 import { setTimeout } from 'node:timers/promises';
-import { fileURLToPath, pathToFileURL } from 'node:url';
+import { fileURLToPath } from 'node:url';
 import { MODULE_MACHINES, watchMachines } from '../runtime/introspection/machines.ts';
 import { isUsageError, UsageError } from '../util/usage.ts';
-import { isRefusal } from './loader/refusal.ts';
+import { mayHaveOwnLoader } from './launcher.ts';
 import { isUsersFile } from './package.ts';
 
 /** The exports of a module by name. */
@@ -21,10 +21,10 @@ const NEEDS_BROWSER = new RegExp(
     'Image|Audio|AudioContext|Worker|XMLHttpRequest|DOMParser|FileReader|(Mutation|Resize|Intersection)Observer',
   ].join('|')}) is not defined|^localStorage\\.\\w+ is not a function`,
 );
+/** The message of an error in a file that was written for the other module format. */
+const NEEDS_OTHER_FORMAT = /^(require|module|exports|__dirname|__filename) is not defined/;
 /** XState needs several frames for each level of a chart, so V8's default of ten ends before the user's file. */
 const STACK_FRAMES = 100;
-
-let loader: typeof import('./loader/index.ts') | undefined;
 
 /** Whether an argument of a command looks like a path, and not like a name: `./raft`, `raft.ts`. */
 export function isPath(argument: string): boolean {
@@ -59,7 +59,8 @@ export async function loadModule(path: string): Promise<Exports> {
   const { stackTraceLimit } = Error;
   Error.stackTraceLimit = STACK_FRAMES;
   try {
-    const exported = exportsOf(await importFile(realpathSync(file)));
+    const { compileAndLoad } = await import('./loader/index.ts');
+    const exported = exportsOf(await compileAndLoad(realpathSync(file)));
     await setTimeout(1);
     return exported;
   } catch (error) {
@@ -92,23 +93,6 @@ export async function loadWithMachines(file: string): Promise<Exports> {
   return exported;
 }
 
-/** JavaScript that Node.js can run is imported as it is, without loading a compiler. */
-async function importFile(file: string): Promise<object> {
-  const compile = async (method: 'import' | 'require') => {
-    loader = await import('./loader/index.ts');
-    return loader.compileAndLoad(file, method);
-  };
-  if (!/\.[cm]?js$/.test(file)) return compile('import');
-  // The file may share sources with an earlier module.
-  loader?.registerImportHooks();
-  return import(pathToFileURL(file).href).catch((refusal) => {
-    // The compiler also locates a syntax error, which Node.js does not.
-    if (!isRefusal(refusal)) throw refusal;
-    // Node.js remembers an import that has failed, but `require` has another cache.
-    return compile('require');
-  });
-}
-
 /** An ES module that was compiled to CommonJS has all its exports under `default`. */
 function exportsOf(namespace: object): Record<string, unknown> {
   const { 'module.exports': _, __esModule, ...all } = namespace as Record<string, unknown>;
@@ -128,20 +112,30 @@ function explained(path: string, error: unknown): UsageError {
       : missing;
     return new UsageError(
       `${near(importer)} imports "${specifier}", which was not found`,
-      /^[./]/.test(specifier) ? 'correct the import' : 'install that package in the project of the file',
+      orOtherLoader(
+        /^[./]/.test(specifier) ? 'correct the import' : 'install that package in the project of the file',
+      ),
     );
   }
   const [, file, position, problem] = /^(.+):(\d+:\d+): ERROR: (.*)/m.exec(message) ?? [];
   if (file !== undefined)
     return new UsageError(
       `${path} cannot be loaded: ${problem} (${near(file)}:${position})`,
-      'correct the syntax',
+      orOtherLoader('correct the syntax'),
     );
   return new UsageError(`${path} cannot be loaded: ${reasonOf(error)}`, hintFor(error, message));
 }
 
+/** Our loader does not support every project. */
+function orOtherLoader(hint: string): string {
+  if (mayHaveOwnLoader()) return hint;
+  return `${hint}. If it is correct, install tsx, and set NODE_OPTIONS="--import tsx"`;
+}
+
 function hintFor(error: unknown, message: string): string {
-  if (error instanceof SyntaxError) return 'correct the syntax';
+  if (error instanceof SyntaxError) return orOtherLoader('correct the syntax');
+  if (/^ERR_/.test(Object(error).code) || NEEDS_OTHER_FORMAT.test(message))
+    return orOtherLoader('correct the module');
   return NEEDS_BROWSER.test(message)
     ? 'the module needs a browser, but must run in Node: see docs/charts.md'
     : 'correct the module';

@@ -1,11 +1,8 @@
-import { execFile } from 'node:child_process';
-import { mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { dirname, join, resolve } from 'node:path';
-import { promisify } from 'node:util';
-import { buildSync } from 'esbuild';
+import { rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import { join, resolve } from 'node:path';
 import { afterAll, beforeAll, expect, it, vi } from 'vitest';
 import { loadModule } from '../../src/host/load-module.ts';
+import { createLoaderFolder, loadInProcess, writeFiles } from './loader-process.ts';
 
 const tsconfig = (compilerOptions: object, rest = {}) => JSON.stringify({ compilerOptions, ...rest });
 /** `kept` is true only under a target before ES2022, where a field without an initializer emits no code. */
@@ -189,44 +186,31 @@ export const then = (done: any, fail: any) => computed.load().then(({ b }: any) 
   'esm/invalid.ts': 'import "./parts/invalid";',
   'esm/parts/invalid.js': '\nlet a b;',
   'invalid.cjs': '\nlet a b;',
-  'loader/package.json': '{ "type": "module", "version": "1.0.0" }',
-  'load.mjs': `import { loadModule } from './loader/dist/load-module.js';
-const results = {};
-for (const name of process.argv.slice(2))
-  results[name] = await loadModule(name).catch(({ name, message, hint }) => ({ name, message, hint }));
-console.log(JSON.stringify(results));`,
+  'esm/crypto.ts': 'export const randomUUID = 1;',
+  'esm/builtin.ts': 'import { randomUUID } from "crypto";\nexport const y = typeof randomUUID;',
+  'esm/alias-data.ts': 'export { n } from "~/numbers";',
+  'esm/parts/numbers.json': '{ "n": 1 }',
+  'mixed/default.mjs': 'export { default as y } from "./b";',
+  'mixed/untyped.js': 'export { y } from "dual";',
+  'mixed/query.cjs': 'exports.y = require("./b.ts?v=2").b;',
+  'emitted/tsconfig.json': tsconfig({ outDir: 'dist', paths: { machines: ['./part.ts'] } }),
+  'emitted/dist/main.mjs': 'export { own } from "machines";',
+  'emitted/main.mts': '',
+  'emitted/main.mjs': 'export { y } from "./part.js";',
+  'emitted/part.ts': 'export const y = "source";',
+  'emitted/part.js': 'exports.y = "emitted";',
+  'deployed/tsconfig.json': '{ "extends": "@tsconfig/absent" }',
+  'deployed/main.mjs': 'export const y = 1;',
 };
 
 let folder = '';
 let results: Record<string, unknown> = {};
 
-/** Loads modules in a new process, because this one has a TypeScript loader of its own. */
-async function loadAll(names: readonly string[], flags: readonly string[] = []): Promise<typeof results> {
-  const { stdout } = await promisify(execFile)(process.execPath, [...flags, 'load.mjs', ...names], {
-    cwd: folder,
-    // The tests preload a module, and the loader would then always use hooks.
-    env: { ...process.env, NODE_OPTIONS: '', XDG_CACHE_HOME: join(folder, 'cache') },
-  });
-  return JSON.parse(stdout);
-}
+const loadAll = (names: readonly string[], flags?: readonly string[]) => loadInProcess(folder, names, flags);
 
 beforeAll(async () => {
-  folder = mkdtempSync(join(tmpdir(), 'modules-'));
-  for (const [name, text] of Object.entries(FILES)) {
-    mkdirSync(dirname(join(folder, name)), { recursive: true });
-    writeFileSync(join(folder, name), text);
-  }
-  buildSync({
-    entryPoints: {
-      'load-module': 'src/host/load-module.ts',
-      'import-hooks': 'src/host/loader/import-hooks.ts',
-    },
-    outdir: join(folder, 'loader/dist'),
-    bundle: true,
-    format: 'esm',
-    packages: 'external',
-  });
-  symlinkSync(resolve('node_modules'), join(folder, 'loader/node_modules'));
+  folder = createLoaderFolder();
+  writeFiles(folder, FILES);
   results = await loadAll([...LOADED, ...REFUSED].map(([name]) => name));
 });
 afterAll(() => rmSync(folder, { recursive: true }));
@@ -276,7 +260,7 @@ const LOADED: [string, object][] = [
   ['mixed/cycle.ts', { y: 2 }],
   ['mixed/script.ts', { y: '\n#!/bin/sh' }],
   ['esm/barrels.ts', { y: [1, 2, 'function'] }],
-  ['esm/directory.ts', { y: 'index' }],
+  ['esm/directory.ts', { y: 'main' }],
   ['mixed/directory.ts', { y: 'main' }],
   ['mixed/url.ts', { y: 2 }],
   ['starter/dual.mts', { y: 'exports' }],
@@ -286,6 +270,13 @@ const LOADED: [string, object][] = [
   ['esm/alias-query.ts', { url: expect.stringMatching(/parts\/url\.ts\?v=2$/) }],
   ['esm/function.ts', { y: 'function' }],
   ['view/page.tsx', { y: 'p' }],
+  // tsc prefers the declarations of Node's modules to the file that its resolver finds.
+  ['esm/builtin.ts', { y: 'function' }],
+  ['esm/alias-data.ts', { n: 1 }],
+  ['mixed/untyped.js', { y: 'exports' }],
+  ['emitted/dist/main.mjs', { own: 'its own copy' }],
+  ['emitted/main.mjs', { y: 'emitted' }],
+  ['deployed/main.mjs', { y: 1 }],
 ];
 
 it.each(LOADED)('loads %s', (name, exported) => {
@@ -329,6 +320,19 @@ it.each([
   expect(await loadAll(['own/app.ts'], flags.split(' '))).toMatchObject({ 'own/app.ts': { by } });
 });
 
+it('gives JavaScript the default export of TypeScript, although package.json has no type', async () => {
+  expect(await loadAll(['mixed/default.mjs'])).toEqual({ 'mixed/default.mjs': { y: 4 } });
+});
+
+it('advises tsx for a module that it cannot load, and that advice works', async () => {
+  const { 'mixed/query.cjs': error } = await loadAll(['mixed/query.cjs']);
+  const [, flags] = /NODE_OPTIONS="(.*)"/.exec(Object(error).hint)!;
+  symlinkSync(resolve('node_modules/tsx'), join(folder, 'node_modules/tsx'));
+  expect(await loadAll(['mixed/query.cjs'], flags!.split(' '))).toMatchObject({
+    'mixed/query.cjs': { y: 2 },
+  });
+});
+
 it('keeps the lines of errors, and sees an edit of an import', async () => {
   const load = () => loadAll(['quick/main.ts']);
   expect(await load()).toEqual({ 'quick/main.ts': { y: expect.stringMatching(/old\n.*quick.part\.ts:3:/) } });
@@ -362,7 +366,7 @@ const REFUSED: [string, RegExp, RegExp][] = [
   ['nothing.ts', /^there is no file ".*nothing\.ts"$/, /^looked for/],
   ['src', /^".*src" is not a module$/, /^name a file that ends with .ts, /],
   ['src/data.json', /^".*data\.json" is not a module$/, /./],
-  ['lost.ts', /lost\.ts imports "\.\/nowhere", which was not found$/, /^correct the import$/],
+  ['lost.ts', /lost\.ts imports "\.\/nowhere", which was not found$/, /^correct the import\. .*--import tsx/],
   ['poor.ts', /poor\.ts imports "not-installed", which was not found$/, /^install that package/],
   ['torn.ts', /torn\.ts cannot be loaded: Expected identifier .*\(torn\.ts:1:19\)$/, /syntax/],
   ['page.ts', /page\.ts cannot be loaded: document is not defined \(.*page\.ts:2:1\)$/, /browser/],
@@ -377,7 +381,7 @@ const REFUSED: [string, RegExp, RegExp][] = [
   ['torn.mjs', /\(torn\.mjs:1:19\)$/, /syntax/],
   ['esm/invalid.ts', /\(esm.parts.invalid\.js:2:7\)$/, /syntax/],
   ['invalid.cjs', /\(invalid\.cjs:2:7\)$/, /syntax/],
-  ['lost.mts', /^lost\.mts imports "\.\/nowhere"/, /^correct the import$/],
+  ['lost.mts', /^lost\.mts imports "\.\/nowhere"/, /^correct the import\. .*--import tsx/],
   ['nest/throws.ts', /throws\.ts has decorators.*emitDecoratorMetadata/, /^compile the project first/],
   ['nest/app.mts', /entity\.mts has decorators/, /^compile the project first/],
 ];

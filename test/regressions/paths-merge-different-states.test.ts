@@ -44,6 +44,19 @@ it('resumes in each state that a history state can remember', () => {
       paused: { on: { resume: 'working.last' } },
     },
   });
-  const resumed = pathsOf({ machine, all: true }).paths.filter(({ name }) => name.endsWith('resume'));
-  expect(resumed.map(({ state }) => state.value)).toEqual(steps.map(([working]) => ({ working })));
+  const resumed = pathsOf({ machine, all: true }).paths.flatMap((path) =>
+    path.kind === 'real'
+      ? path.steps
+          .filter(
+            (step, index) =>
+              step.kind === 'event' &&
+              step.event.type === 'resume' &&
+              path.events[index - 1]?.type === 'pause',
+          )
+          .slice(0, 1)
+      : [],
+  );
+  expect(new Set(resumed.map(({ state }) => Object(state.value).working))).toEqual(
+    new Set(steps.map(([name]) => name)),
+  );
 });

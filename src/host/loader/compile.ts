@@ -6,7 +6,7 @@ import type { Loader, TransformFailure, TransformOptions, TransformResult } from
 import { fromJson } from '../../../machines/json.ts';
 import { packageVersion } from '../package.ts';
 import { keyOf, readCache, writeCache } from './cache.ts';
-import type { Format, Settings } from './resolve.ts';
+import { declaredFormatOf, type Format, needsCompiler, type Settings } from './resolve.ts';
 
 /** Compiles one file with esbuild, unless the cache has the result. The compiler is loaded only then. */
 
@@ -39,6 +39,9 @@ type Job = {
 const CACHE_FORMAT = 2;
 /** Gives `import()` the exports of an ES module that was compiled to CommonJS. */
 const UNWRAP = '.then((m) => (typeof m.default === "object" && m.default?.__esModule ? m.default : m))';
+
+/** Spares most CommonJS files the lexer. */
+const IMPORT_OR_EXPORT = /(^|[;}/])[ \t]*(import|export)\b/m;
 
 const require = createRequire(import.meta.url);
 const results = new Map<string, Compiled>();
@@ -84,6 +87,18 @@ export async function stopCompiler(): Promise<void> {
 export function codeOf(compiled: Compiled): Code {
   if (compiled.kind === 'code') return compiled;
   throw new SyntaxError(compiled.message);
+}
+
+/** Returns the format in which an ES module gets a file. As in Node.js, the syntax of JavaScript decides if nothing declares it. */
+export function formatOf(file: string, settings: Settings): Format {
+  const declared = declaredFormatOf(file, settings);
+  if (declared !== undefined || needsCompiler(file)) return declared ?? 'commonjs';
+  return isWrittenAsModule(readFileSync(file, 'utf8')) ? 'module' : 'commonjs';
+}
+
+/** Whether JavaScript has `import` or `export` statements. */
+export function isWrittenAsModule(source: string): boolean {
+  return IMPORT_OR_EXPORT.test(source) && hasModuleSyntax(source);
 }
 
 /** Whether JavaScript has `import` or `export` statements, or `import.meta`. */

@@ -1,9 +1,9 @@
 import { realpathSync } from 'node:fs';
 import Module, { createRequire, isBuiltin } from 'node:module';
 import { pathToFileURL } from 'node:url';
-import { type Compiled, codeOf, compileAsync, type Import } from './compile.ts';
+import { type Compiled, codeOf, compileAsync, formatOf, type Import } from './compile.ts';
 import type { CommonJsModule } from './require-hooks.ts';
-import { type Format, findImport, formatOf, isSource, needsCompiler, type Settings } from './resolve.ts';
+import { type Format, findImport, isSource, type Settings } from './resolve.ts';
 
 /** The sources that a module imports before it runs. */
 
@@ -30,7 +30,7 @@ export async function compileGraph(entry: string, entryFormat: Format, settings:
     const found = compiled.kind === 'code' ? compiled.imports : [];
     const imports = found.map((one) => ({ ...one, file: findSource(one.specifier, file, format, settings) }));
     for (const one of imports) {
-      const next = one.file ?? findPackageSource(one.specifier, file);
+      const next = one.file ?? findInWorkspace(one.specifier, file);
       if (next !== undefined && !seen.has(next))
         await visit(next, format === 'commonjs' ? format : formatOf(next, settings));
     }
@@ -50,12 +50,12 @@ function findSource(
   return file !== undefined && (isSource(file) || file.endsWith('.json')) ? realpathSync(file) : undefined;
 }
 
-/** A package of the workspace may export its sources. */
-function findPackageSource(specifier: string, importer: string): string | undefined {
+/** The files of a package in the workspace are the user's, too. */
+function findInWorkspace(specifier: string, importer: string): string | undefined {
   if (isKnown(specifier)) return undefined;
   try {
     const main = createRequire(importer).resolve(specifier);
-    return needsCompiler(main) ? main : undefined;
+    return isSource(main) ? main : undefined;
   } catch {
     return undefined;
   }

@@ -1,6 +1,6 @@
 import { fileURLToPath, pathToFileURL } from 'node:url';
-import { codeOf, compile } from './compile.ts';
-import { findAfterFailure, findImport, formatOf, isSource, type Settings } from './resolve.ts';
+import { codeOf, compile, formatOf } from './compile.ts';
+import { findAfterFailure, findImport, isSource, type Settings } from './resolve.ts';
 
 /**
  * Lets `import` load sources (https://nodejs.org/api/module.html#customization-hooks). The hooks work both in the main
@@ -25,7 +25,7 @@ export function resolve(specifier: string, context: Context, next: Next): unknow
   const query = url ? url.search + url.hash : specifier.slice(name.length);
   const nextFile = (file: string) => next(pathToFileURL(file).href + query, context);
   const recover = (error: unknown) => {
-    const found = findAfterFailure(error);
+    const found = findAfterFailure(error, settings);
     if (found === undefined) throw error;
     return nextFile(found);
   };

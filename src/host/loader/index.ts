@@ -3,22 +3,20 @@ import Module, { createRequire } from 'node:module';
 import { relative } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { UsageError } from '../../util/usage.ts';
-import { mayHaveOwnLoader } from '../launcher.ts';
+import { listConditionFlags, mayHaveOwnLoader } from '../launcher.ts';
 import { builtModuleFile, isUsersFile, packageRoot, partOfPackage } from '../package.ts';
-import { checkSyntax, stopCompiler } from './compile.ts';
+import { checkSyntax, formatOf, stopCompiler } from './compile.ts';
 import { compileGraph, evaluate, type Graph, isSelfContained } from './graph.ts';
 import { initialize, load, resolve } from './import-hooks.ts';
 import { detectOwnLoader } from './own-loader.ts';
 import { installRequireHooks } from './require-hooks.ts';
-import { type Format, formatOf, type Settings } from './resolve.ts';
-import { readCompilerOptions } from './tsconfig.ts';
+import { type Format, isEmitted, needsCompiler, type Settings } from './resolve.ts';
+import { type CompilerOptions, readCompilerOptions } from './tsconfig.ts';
 
 /**
- * Loads modules that need a compiler: with the user's own loader if the process has one, and otherwise with ours.
+ * Loads the modules of users, JavaScript as well as TypeScript: with the user's own loader if the process has one, and otherwise with ours.
  * See docs/decisions/0144-module-loader.md.
  */
-
-type Method = 'import' | 'require';
 
 /** The first releases in which the hooks of `module.registerHooks` leave the `require` of CommonJS intact. */
 const FIRST_WITH_SYNC_HOOKS = ['22.22.3', '24.11.1', '25.1.0'];
@@ -26,56 +24,83 @@ const FIRST_WITH_SYNC_HOOKS = ['22.22.3', '24.11.1', '25.1.0'];
 const AWAIT_IN_COMMONJS = /Top-level await is currently not supported|ESM graph with top-level await/;
 
 const require = createRequire(import.meta.url);
-let ownLoader: Promise<Method | null> | undefined;
+let ownLoader: ReturnType<typeof detectOwnLoader> | undefined;
 /** Those of the module that was loaded last. */
 let settings: Settings | undefined;
 /** The settings that the hooks of `import` have, as JSON. */
 let registered: string | undefined;
 
 /**
- * Compiles and loads a module. The hooks stay registered, because the module may import more later. If CommonJS would
- * require a file with a top-level `await`, the sources are loaded as ES modules.
+ * Loads a module, and compiles what needs it. The hooks stay registered, because the module may import more later.
  * @param file a real path
- * @param method `require` if Node.js has already failed to import the file, which it remembers
  * @throws UsageError if the module needs decorator metadata, which esbuild cannot emit
  */
-export async function compileAndLoad(file: string, method: Method): Promise<object> {
+export async function compileAndLoad(file: string): Promise<object> {
   ownLoader ??= mayHaveOwnLoader() ? detectOwnLoader() : Promise.resolve(null);
   const ownMethod = await ownLoader;
-  if (ownMethod === 'import') return import(pathToFileURL(file).href);
-  if (ownMethod === 'require') return { default: require(file) };
+  if (ownMethod === 'require' && needsCompiler(file)) return { default: require(file) };
+  if (ownMethod !== null) return import(pathToFileURL(file).href);
 
-  const prefersModules = settings?.prefersModules ?? false;
-  const usual = { options: readCompilerOptions(file), root: packageRoot(file), prefersModules };
-  const graph = await prepare(file, method === 'require' ? 'commonjs' : formatOf(file, usual), usual);
-  const loadAsModules = async (method: Method) => {
+  const usual = chooseSettings(file);
+  const graph = await prepare(file, formatOf(file, usual), usual);
+  const loadAsModules = async (query = '') => {
     const chosen = { ...usual, prefersModules: true };
-    return run(file, await prepare(file, 'module', chosen), chosen, method);
+    return run(file, await prepare(file, 'module', chosen), chosen, query);
   };
-  if ([...graph.values()].some(({ compiled }) => compiled.kind === 'awaits')) return loadAsModules(method);
-  return run(file, graph, usual, method).catch((error) => {
-    // The graph lacks some files, such as the JavaScript of packages.
+  if (needsModules(file, graph)) return loadAsModules();
+  return run(file, graph, usual).catch((error) => {
+    // The graph lacks the JavaScript of packages. Node.js remembers the import that has failed, by its URL.
     if (!AWAIT_IN_COMMONJS.test(String(error))) throw error;
-    return loadAsModules('require');
+    return loadAsModules('?again');
   });
+}
+
+function chooseSettings(file: string): Settings {
+  let options: CompilerOptions = {};
+  try {
+    options = readCompilerOptions(file);
+  } catch (error) {
+    // A deployment of JavaScript may lack the package that its tsconfig.json extends.
+    if (needsCompiler(file)) throw error;
+  }
+  return {
+    options,
+    root: packageRoot(file),
+    prefersModules: settings?.prefersModules ?? false,
+    isBuilt: isEmitted(file, options),
+    conditions: listConditionFlags(),
+  };
+}
+
+/**
+ * Whether TypeScript must become ES modules, although its package does not say so. CommonJS cannot require a top-level
+ * `await`, and an ES module of JavaScript would get all exports of CommonJS as the default export.
+ */
+function needsModules(file: string, graph: Graph): boolean {
+  const isScriptModule =
+    !needsCompiler(file) && graph.get(file)!.format === 'module' && settings === undefined;
+  return [...graph].some(
+    ([source, { format, compiled }]) =>
+      compiled.kind === 'awaits' || (isScriptModule && format === 'commonjs' && /\.tsx?$/.test(source)),
+  );
 }
 
 function prepare(file: string, format: Format, chosen: Settings): Promise<Graph> {
   return partOfPackage(() => compileGraph(file, format, chosen)).finally(stopCompiler);
 }
 
-async function run(file: string, graph: Graph, chosen: Settings, method: Method): Promise<object> {
+async function run(file: string, graph: Graph, chosen: Settings, query = ''): Promise<object> {
   if (chosen.options.emitDecoratorMetadata) refuseDecorators([...graph.keys()]);
   if (settings === undefined) installRequireHooks(() => settings!, registerImportHooks);
   settings = chosen;
-  process.setSourceMapsEnabled(true);
 
   const isCommonJs = graph.get(file)!.format === 'commonjs';
+  const isComplete = isSelfContained(graph);
+  if (!isComplete || [...graph.keys()].some(needsCompiler)) process.setSourceMapsEnabled(true);
   try {
-    if (canAvoidThread() && isSelfContained(graph)) return isCommonJs ? requireFile(file) : evaluate(graph);
+    if (canAvoidThread() && isComplete) return isCommonJs ? requireFile(file) : evaluate(graph);
     registerImportHooks();
-    if (method === 'import') return await import(pathToFileURL(file).href);
-    return isCommonJs ? requireFile(file) : await import(`${pathToFileURL(file)}?again`);
+    return await import(pathToFileURL(file).href + query);
   } catch (error) {
     if (!(error instanceof SyntaxError)) throw error;
     for (const [source, { format, compiled }] of graph)
@@ -105,8 +130,8 @@ function canAvoidThread(): boolean {
   );
 }
 
-/** Lets `import` load sources as the last compiled module would. That module may not have needed the hooks. */
-export function registerImportHooks(): void {
+/** Lets `import` load sources with the settings of the last module. */
+function registerImportHooks(): void {
   const json = JSON.stringify(settings);
   if (settings === undefined || json === registered) return;
   if (hasSyncHooks()) {

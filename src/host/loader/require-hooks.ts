@@ -1,8 +1,7 @@
 import { readFileSync } from 'node:fs';
 import Module from 'node:module';
 import { fileURLToPath } from 'node:url';
-import { codeOf, compile, hasModuleSyntax } from './compile.ts';
-import { isRefusal } from './refusal.ts';
+import { codeOf, compile, hasModuleSyntax, isWrittenAsModule } from './compile.ts';
 import { findAfterFailure, findImport, findInPackages, isSource, type Settings } from './resolve.ts';
 
 /** Lets `require` load sources, all of them as CommonJS. Node.js 20 has no public API for that. */
@@ -21,8 +20,9 @@ type Internals = {
   ): string;
 };
 
-/** Spares most CommonJS files the lexer. */
-const IMPORT_OR_EXPORT = /(^|[;}])[ \t]*(import|export)\b/m;
+/** The errors with which Node.js refuses a module that a bundler may accept, apart from a `SyntaxError`. */
+const NEEDS_BUNDLER =
+  /MODULE_NOT_FOUND|UNKNOWN_FILE_EXTENSION|UNSUPPORTED_(DIR_IMPORT|TYPESCRIPT|NODE_MODULES)|IMPORT_(ASSERTION|ATTRIBUTE)|REQUIRE_(ESM|CYCLE)/;
 
 const internals = Module as unknown as Internals;
 
@@ -46,14 +46,15 @@ export function installRequireHooks(currentSettings: () => Settings, beforeImpor
     const run = module._compile;
     module._compile = (code, name, format) => {
       module._compile = run;
-      const isUndeclared = format !== 'module' && IMPORT_OR_EXPORT.test(code) && hasModuleSyntax(code);
+      const isUndeclared = format !== 'module' && isWrittenAsModule(code);
       return isUndeclared ? loadSource(module, file) : module._compile(code, name, format);
     };
     try {
       loadJavaScript(module, file);
     } catch (error) {
       // Some packages have ES modules that only a bundler can load.
-      if (!isRefusal(error) || !hasModuleSyntax(readFileSync(file, 'utf8'))) throw error;
+      const isRefusal = error instanceof SyntaxError || NEEDS_BUNDLER.test(Object(error).code);
+      if (!isRefusal || !hasModuleSyntax(readFileSync(file, 'utf8'))) throw error;
       loadSource(module, file);
     }
   };
@@ -72,7 +73,8 @@ export function installRequireHooks(currentSettings: () => Settings, beforeImpor
       // The error has no path if a package without `exports` lacks the file.
       const folders =
         (error as NodeJS.ErrnoException).code === 'MODULE_NOT_FOUND' ? (parent?.paths ?? []) : [];
-      const found = findAfterFailure(error) ?? findInPackages(request, folders);
+      const found =
+        findAfterFailure(error, currentSettings()) ?? findInPackages(request, folders, currentSettings());
       if (found === undefined) throw error;
       return next(found);
     }

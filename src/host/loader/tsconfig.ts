@@ -11,7 +11,7 @@ import {
 
 export type CompilerOptions = TsConfigJson.CompilerOptions;
 
-/** Returns the options with which tsc compiles a file. `baseUrl` and `paths` are absolute. */
+/** Returns the options with which tsc compiles a file. Its folders and `paths` are absolute. */
 export function readCompilerOptions(file: string): CompilerOptions {
   const tsconfig = findTsconfig(file);
   if (tsconfig === null) return { jsx: 'react-jsx' };
@@ -19,7 +19,10 @@ export function readCompilerOptions(file: string): CompilerOptions {
   const resolveAlias = createPathsMatcher(tsconfig);
   const aliases = Object.keys(options.paths ?? {});
   options.paths = Object.fromEntries(aliases.map((alias) => [alias, resolveAlias?.(alias) ?? []]));
-  if (options.baseUrl !== undefined) options.baseUrl = resolve(dirname(tsconfig.path), options.baseUrl);
+  const toAbsolute = (folder: string) => resolve(dirname(tsconfig.path), folder);
+  for (const name of ['baseUrl', 'outDir', 'rootDir'] as const)
+    if (options[name] !== undefined) options[name] = toAbsolute(options[name]);
+  if (options.rootDirs !== undefined) options.rootDirs = options.rootDirs.map(toAbsolute);
   options.target ??= findDefaultTarget(file);
   // No later tool would compile the JSX.
   if (options.jsx === undefined || options.jsx === 'preserve') options.jsx = 'react-jsx';

@@ -66,7 +66,15 @@ export class ActorStep {
   /** Returns the last snapshot, for which `pendingOf` has the results of this step. */
   finish(seeded: Pending['seeded'], seed: number): AnyMachineSnapshot {
     const { children, busyChild } = this.#activity;
-    const last = { timers: this.#scheduler.started, children, stopped: this.#stopped, actions: this.#actions, passed: this.#passed, busyChild, seed };
+    const last = {
+      timers: this.#scheduler.started,
+      children,
+      stopped: this.#stopped,
+      actions: this.#actions,
+      passed: this.#passed,
+      busyChild,
+      seed,
+    };
     return withPending(this.snapshot, { ...this.#scheduler.finish(), ended: this.#ended, seeded, last });
   }
 

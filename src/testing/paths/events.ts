@@ -237,7 +237,9 @@ export function listAbandoned(before: AnyMachineSnapshot, event: Event, after: A
   const hasId = (children: readonly Child[], id: string) => children.some((child) => child.id === id);
   // A child that is replaced by another with the same id keeps running.
   const isStopped = (id: string) =>
-    before.children[id] === undefined ? !hasId(current, id) || hasId(started, id) : stopped.includes(before.children[id]);
+    before.children[id] === undefined
+      ? !hasId(current, id) || hasId(started, id)
+      : stopped.includes(before.children[id]);
   const ended = [...pendingOf(before).ended, endedChildOf(event.type)];
   return listChildren(before).filter(({ id }) => isStopped(id) && !ended.includes(id));
 }

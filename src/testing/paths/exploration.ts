@@ -79,7 +79,8 @@ function selectRealPaths({ paths, visits, isCutOff, farthest: ends }: Search): V
         .filter((end) => end.visit.input === start.input && isPossible(end))
         .map(({ visit }) => visit);
       const last = ends[start.input]!;
-      return [...own, isCutOff || !hasExactTimes(last) ? start : last];
+      const farthest = isCutOff || !hasExactTimes(last) ? start : last;
+      return farthest === start && own.length > 0 ? own : [...own, farthest];
     });
 }
 

@@ -107,9 +107,9 @@ export function toPaths(plans: readonly PathPlan[]): FoundPath<AnyStateMachine>[
   const describe = ({ model, last, isReal, doubts }: PathPlan) =>
     `${isReal ? '' : 'abstract: '}${nameOf(model, last)}${formatAssumptions(doubts)}`;
   const nameAt = (index: number) => {
- names ??= makeUnique(plans.map(describe));
- return names[index]!;
- };
+    names ??= makeUnique(plans.map(describe));
+    return names[index]!;
+  };
   return plans.map((plan, index) => toPath(plan, () => nameAt(index)));
 }
 

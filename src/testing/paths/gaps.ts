@@ -31,6 +31,8 @@ export type Gaps = {
 /** The proposal for `maxValues` leaves at most this share of the states that the search has found. */
 const MAX_SHARE_OF_STATES = 0.1;
 const PROPOSED_VALUES = 3;
+/** A search that visits each state more often has been cut off by timers, and not by the context. */
+const MAX_VISITS_PER_STATE = 20;
 
 export function findGaps({ real, chart, mutated, isComplete }: Exploration): Gaps {
   const { model } = real;
@@ -149,9 +151,12 @@ function explainCutOff({ visits, states, model, values: numbering }: Search): Ga
   const mostStates = Math.max(20, states * MAX_SHARE_OF_STATES);
   for (let next = findWidest(); next?.bound && countStates() > mostStates; next = findWidest())
     next.bound = widthOf(next) > 1 ? 1 : 0;
-  const growth = widest
-    ? `: the context field "${widest.name}" has the most values, ${formatNumber(widest.values)}`
-    : '';
+  const isTimed = visits.length > MAX_VISITS_PER_STATE * states;
+  const growth = isTimed
+    ? ', because their timers can fire in too many orders'
+    : widest
+      ? `: the context field "${widest.name}" has the most values, ${formatNumber(widest.values)}`
+      : '';
   const limit = formatNumber(model.maxStates ?? getDefaultMaxStates(model));
   return {
     text: `the search was cut off after ${counted(states, 'state')}${growth}. Merge states with \`maxValues\` or \`serialize\`, or raise \`maxStates\` from ${limit} (large states count more)`,

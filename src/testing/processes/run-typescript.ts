@@ -4,4 +4,4 @@ import { compileAndLoad } from '../../host/loader/index.ts';
 /** Runs the TypeScript program that the first argument names, with the remaining arguments. */
 
 process.argv.splice(1, 1);
-await compileAndLoad(realpathSync(process.argv[1]!), 'import');
+await compileAndLoad(realpathSync(process.argv[1]!));

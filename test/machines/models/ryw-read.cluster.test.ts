@@ -11,6 +11,7 @@ import type { ActorStep } from '../../../src/runtime/chart-actor.ts';
 import { driverOf, type Model, type Path, pathsOf } from '../../../src/testing/paths/index.ts';
 import type { NetworkBody } from '../../../src/testing/simulator/trace.ts';
 import { ScriptedCluster } from '../../maelstrom/golden/cluster.ts';
+import { listPrefixes } from './prefixes.ts';
 import { RYW_READ_INPUTS, rywReadReference } from './ryw-read.model.ts';
 
 type Machine = typeof rywReadMachine;
@@ -206,7 +207,8 @@ function expectReply(read: OneRead): void {
 }
 
 describe('a waiting read in a cluster', () => {
-  const { paths } = pathsOf({ ...model, all: true });
+  // Each test brings its read to an end, so the beginning of a path is a test of its own.
+  const paths = listPrefixes(pathsOf({ ...model, all: true }).paths);
   const visited = new Set<string>();
 
   it.each(paths.map((path) => ({ path, title: title(path) })))(

@@ -1,16 +1,23 @@
 import { describe, expect, it } from 'vitest';
 import { sessionMachine } from '../../../machines/session/session.machine.ts';
 import { Sessions } from '../../../src/replica/raft/sessions.ts';
-import { driverOf, pathsOf } from '../../../src/testing/paths/index.ts';
+import { driverOf, type Path, pathsOf } from '../../../src/testing/paths/index.ts';
 import type { NetworkBody } from '../../../src/testing/simulator/trace.ts';
 import { ScriptedCluster } from '../../maelstrom/golden/cluster.ts';
+import { listPrefixes } from './prefixes.ts';
 import { sessionModel } from './session.model.ts';
 
 const { paths } = pathsOf({ ...sessionModel, all: true });
-const indices = paths.map(({ events }) => events.flatMap((event) => ('index' in event ? [event.index] : [])));
-/** Only these paths are possible at a real node, because its applied index never decreases. */
-/** A node shows no index before it has applied the first entry of a leader. */
-const growing = indices.filter((list) => list.every((index, i) => index >= (list[i - 1] ?? 1)));
+const listIndices = ({ events }: Path<typeof sessionMachine>) =>
+  events.flatMap((event) => ('index' in event ? [event.index] : []));
+const indices = paths.map(listIndices);
+/**
+ * The beginnings of paths that are possible at a real node. Its applied index never decreases, and it shows no index
+ * before it has applied the first entry of a leader.
+ */
+const growing = listPrefixes(paths)
+  .map(listIndices)
+  .filter((list) => list.every((index, i) => index >= (list[i - 1] ?? 1)));
 
 /** A cluster in which node n3 can show its clients any index. */
 class Showing {

@@ -51,10 +51,8 @@ describe('the first call', () => {
 
   it('gives real paths as far as the machine gets, and abstract ones for the rest', () => {
     expect(paths.map(({ name, state }) => [name, state.value, state.context])).toEqual([
-      ['submit', 'saving', { tries: 1 }],
       ['submit, error', 'editing', { tries: 1 }],
       ['abstract: submit, done [not isStale]', 'published', undefined],
-      ['abstract: submit, done [isStale]', 'conflict', undefined],
       ['abstract: submit, done [isStale], reload', 'editing', undefined],
     ]);
     expect(unreached).toEqual([]);
@@ -62,15 +60,16 @@ describe('the first call', () => {
 
   it('says in each step which guards it assumes', () => {
     const assumes = [{ guard: 'isStale', transition: 'saving done #1 [isStale]', holds: true }];
-    expect(paths[3]).toMatchObject({
+    expect(paths[2]).toMatchObject({
       kind: 'abstract',
       assumes,
       steps: [
         { kind: 'event', event: { type: 'submit' }, assumes: [], calls: { save: 1 } },
         { kind: 'result', actor: 'save', call: 0, isLate: false, assumes, state: { value: 'conflict' } },
+        { kind: 'event', event: { type: 'reload' }, assumes: [] },
       ],
     });
-    expect(paths[3]!.state.hasTag('stale')).toBe(true);
+    expect(paths[2]!.steps[1]!.state.hasTag('stale')).toBe(true);
   });
 
   it('gives paths that the machine refuses to run if they are abstract', () => {
@@ -117,7 +116,11 @@ describe('abstract paths', () => {
       states: {
         a: {
           entry: assign(spy('entry') as never),
-          invoke: { src: fromCallback(spy('actor')), input: spy('input'), onSnapshot: 'b' },
+          invoke: {
+            src: fromCallback(spy('actor')),
+            input: spy('input'),
+            onSnapshot: { guard: spy('guard'), target: 'b' },
+          },
           on: { type: { actions: { type: 'log', params: spy('params') } } },
         },
         b: { type: 'final', output: spy('output') },
@@ -141,7 +144,7 @@ describe('abstract paths', () => {
       },
     });
     expect(pathsOf(machine)).toMatchObject({
-      paths: [{ state: { value: 'c' } }, { name: 'abstract: go, go', assumes: [] }],
+      paths: [{ steps: [{ state: { value: 'c' } }, {}], name: 'abstract: go, go', assumes: [] }],
       unreached: ['b', 'dead'],
     });
   });

@@ -16,6 +16,12 @@ const ORIGIN = 'http://localhost';
 const BUGS = [
   ['a double click', "if (this.status !== 'cart') return;", '', 'pay, pay (ignored)'],
   ['a reply after its timeout', 'this.#request === request', 'true', 'pay, after 10 s, charge done (late)'],
+  [
+    'a wrong input',
+    'attempt: this.#attempts',
+    'attempt: 1',
+    'pay, after 10 s, after 2 s, charge done (late)',
+  ],
   ['a timer that is not cancelled', 'clearTimeout(this.#timer);', '', 'pay, done, after 10 s (cancelled)'],
 ] as const;
 

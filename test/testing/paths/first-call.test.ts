@@ -71,7 +71,7 @@ state: {"ones":1,"twos":2}`),
 
 it('the suite is small, and has the most distant state', () => {
   const { paths, states } = pathsOf(createVending(9));
-  expect([states, paths.length, paths.at(-1)!.state.context]).toEqual([100, 5, { ones: 9, twos: 9 }]);
+  expect([states, paths.length, paths.at(-1)!.state.context]).toEqual([100, 3, { ones: 9, twos: 9 }]);
 });
 
 it('time and randomness are fixed, also when a path is taken again', () => {
@@ -175,16 +175,16 @@ describe('a request', () => {
       invoke: { src: 'lookUp', onDone: { actions() {} }, onError: { actions() {} } },
     });
     const { paths } = pathsOf({ machine, all: true, errors: { lookUp: [404, new Error('offline')] } });
-    expect(paths.map(({ name }) => name).filter((name) => !name.includes('ignored'))).toEqual([
-      'type',
-      'type, done',
-      'type, error 404',
-      'type, error {"message":"offline"}',
-    ]);
+    expect(
+      paths
+        .map(({ name }) => name.replace(/, \w+ \(ignored\)/g, ''))
+        .filter((name) => name !== 'type')
+        .sort(),
+    ).toEqual(['type, done', 'type, error 404', 'type, error {"message":"offline"}']);
   });
 
   const stuck = [
-    'the machine can never leave the state fetching after "lookUp" has succeeded. Add an onDone',
+    'the machine can never leave the state fetching after "lookUp" has succeeded. Add an onDone. If the state has no exit on purpose, for example because it leaves the page, write `onDone: {}`, or add `outputs: { lookUp: [] }`',
   ];
   const child = createMachine({ initial: 'a', states: { a: { on: { go: 'b' } }, b: { type: 'final' } } });
   it.each([
@@ -197,6 +197,7 @@ describe('a request', () => {
       [],
     ],
     ['is absent', {}, []],
+    ['has an empty onDone', { invoke: { src: 'lookUp', onDone: {}, onError: 'idle' } }, []],
   ])('that %s may leave the machine without an exit', (_, fetching, expected) => {
     const machine = create(fetching);
     const needsInput = createMachine(
@@ -204,6 +205,11 @@ describe('a request', () => {
       { actors },
     );
     expect([pathsOf(machine).unreached, pathsOf(needsInput).unreached]).toEqual([expected, expected]);
+  });
+
+  it('that never succeeds needs no exit', () => {
+    const machine = create({ invoke: { src: 'lookUp', onError: 'idle' } });
+    expect(pathsOf({ machine, outputs: { lookUp: [] } })).toMatchObject({ unreached: [], report: '' });
   });
 
   it('is no callback, which fails only with an example', () => {

@@ -48,7 +48,11 @@ describe('pathsOf', () => {
       '[{"on":"bright"},10]',
       '[{"on":"dimmed"},6]',
     ]);
-    expect(paths).toHaveLength(3 * 5);
+    // Each of the five events is sent in each of the three active states.
+    const prefixes = paths.flatMap(({ events }) =>
+      events.map((_, index) => JSON.stringify(events.slice(0, index + 1))),
+    );
+    expect(new Set(prefixes).size).toBe(3 * 5);
   });
 });
 
@@ -78,7 +82,6 @@ describe('pathsOf with actors and delays', () => {
     const { states, paths } = pathsOf(machine);
     expect(paths.map(({ name, state }) => `${name}: ${state.value}`)).toEqual([
       'done: loaded',
-      'error: failed',
       'after 3 s: failed',
       'error, after 1 s: loading',
     ]);
@@ -158,9 +161,8 @@ describe('pathsOf with actors and delays', () => {
       invoke: { id: 'log', src: createMachine({}), systemId: 'logger' },
       on: { look: { actions: assign({ logger: ({ system }) => system.get('logger').id }) } },
     });
-    expect(pathsOf({ machine, all: true }).paths.map(({ state }) => state.context?.logger)).toEqual([
-      'log',
-      'log',
+    expect(pathsOf({ machine, all: true }).paths).toMatchObject([
+      { steps: Array(2).fill({ state: { context: { logger: 'log' } } }) },
     ]);
   });
 

@@ -55,8 +55,11 @@ function randomChild(tape: Tape, depth = 0): AnyStateMachine {
   return createMachine({ initial: 'a', on: { finish: '.end', fail: { actions: fail } }, states } as never);
 }
 
-/** The generated machine never loops: each action that can repeat a step uses up `fuel`, and outer events add none. */
-export function randomActor(tape: Tape): AnyStateMachine {
+/**
+ * The generated machine never loops, because each action that can repeat a step uses up `fuel`.
+ * @param mostTimers the number of actions with a delay. Their orders decide the size of a search
+ */
+export function randomActor(tape: Tape, mostTimers: number): AnyStateMachine {
   const [hasChildren, changesInPlace] = [tape.chance(1, 2), tape.chance(1, 8)];
   const burn = assign({ fuel: ({ context }: Args) => context.fuel - 1 });
   const withFuel = (action: unknown) =>
@@ -77,6 +80,8 @@ export function randomActor(tape: Tape): AnyStateMachine {
         return marks;
       },
     });
+  let timers = 0;
+  const countTimer = (action: unknown) => (++timers <= mostTimers ? action : 'count');
   const ownActions = [
     () => 'count',
     () => ({ type: 'note', params: ({ context }: Args) => ({ n: context.n }) }),
@@ -84,9 +89,9 @@ export function randomActor(tape: Tape): AnyStateMachine {
     () => editMarks((marks) => marks.delete(1)),
     () => withFuel(raise(pickEvent())),
     () => withFuel(sendTo(toSelf as never, pickEvent() as never)),
-    () => withFuel(raise(pickEvent(), { ...pickTimer(), delay: 0 })),
-    () => raise(pickEvent(), pickTimer()),
-    () => sendTo(toSelf as never, pickEvent() as never, pickTimer()),
+    () => countTimer(withFuel(raise(pickEvent(), { ...pickTimer(), delay: 0 }))),
+    () => countTimer(raise(pickEvent(), pickTimer())),
+    () => countTimer(sendTo(toSelf as never, pickEvent() as never, pickTimer())),
     () => cancel(tape.pick(['s', 't'])),
   ];
   const ifChild = (id: string, isRunning: boolean, action: unknown) =>

@@ -54,8 +54,9 @@ it('pathsOf finds the states that XState finds, by paths of the same lengths', (
     const theirs = getShortestPaths(machine, { serializeState: keyOf });
     const { states, paths, cutOff } = pathsOf({ machine, all: true });
     const lengths = new Map([[keyOf(theirs[0]!.state), 0]]);
-    for (const { state, events } of paths.filter((path) => path.kind === 'real'))
-      if (!lengths.has(keyOf(state))) lengths.set(keyOf(state), events.length);
+    for (const { steps } of paths.filter((path) => path.kind === 'real'))
+      for (const [index, { state }] of steps.entries())
+        lengths.set(keyOf(state), Math.min(index + 1, lengths.get(keyOf(state)) ?? index + 1));
     expect(lengths).toEqual(new Map(theirs.map(({ state, weight }) => [keyOf(state), weight])));
     expect([states, cutOff]).toEqual([theirs.length, null]);
     mostStates = Math.max(mostStates, states);

@@ -86,10 +86,11 @@ it('a started actor agrees with every step of every real path', { timeout: 300 *
   const counts = { real: 0, abstract: 0, withChild: 0, withWait: 0 };
   const tapes = fc.uint8Array({ minLength: 100, maxLength: 500, size: 'max' });
   const property = fc.property(fc.noBias(tapes), fc.integer({ min: 0, max: 9 }), (bytes, mode) => {
-    const machine = randomActor(new Tape(bytes));
+    const all = mode === 9;
+    const machine = randomActor(new Tape(bytes), all ? 1 : 3);
     // A function in `serialize` merges most states, so that the search with `all` ends.
     const serialize = ({ value }: AnyMachineSnapshot) => JSON.stringify(value);
-    const { paths } = pathsOf({ machine, maxStates: 40, ...(mode === 9 && { all: true, serialize }) });
+    const { paths } = pathsOf({ machine, maxStates: all ? 1000 : 30, ...(all && { all, serialize }) });
     expect(new Set(paths.map(({ name }) => name)).size).toBe(paths.length);
     for (const path of paths) {
       counts[path.kind] += 1;
