@@ -8,13 +8,14 @@ import { isOpen, occasionOf, type Trace } from './runner.ts';
 import type { Visit } from './visit.ts';
 
 /** The kinds of goals. A goal is its kind and a name, such as `take cart pay`. */
-export type GoalKind = 'take' | 'refuse' | 'rest' | 'enter' | 'send' | 'example' | 'stop';
+export type GoalKind = 'take' | 'refuse' | 'rest' | 'enter' | 'send' | 'example' | 'stop' | 'report';
 
 /** The goals that a suite should reach: each transition, each guard of an event as false, and each state. */
 export function listGoals({ root }: AnyStateMachine): string[] {
   return [
     ...transitionsOf(root).flatMap(({ name, event, transition }) => [
       ...(isIdle(transition) ? [] : [`take ${name}`]),
+      ...(isReport(event) ? [`report ${event}`] : []),
       ...(transition.guard === undefined || event === null ? [] : [`refuse ${name}`]),
     ]),
     ...listStates(root)
@@ -70,6 +71,7 @@ export class Goals {
         possible.findIndex((one) => one.type === event.type && timerOf(one) === undefined);
       if (example > 0 && timerOf(event) === undefined) goals.push(`example ${example} of ${event.type}`);
     }
+    if (isReport(via?.event.type)) goals.push(`report ${via!.event.type}`);
     const failed = via !== null && state.status === 'error' ? endedChildOf(via.event.type) : undefined;
     if (via !== null && failed !== undefined) {
       const name = listChildren(via.from.state).find(({ id }) => id === failed)?.name ?? failed;
@@ -95,6 +97,11 @@ export class Goals {
     const goal = `send ${JSON.stringify([via.from.state.value, timerOf(via.event) ?? [via.event.type], via.isLate])}`;
     return addNew(this.#reached, goal) ? [goal] : [];
   }
+}
+
+/** Each child sends its first snapshot by itself, so a later one is a goal of its own. */
+function isReport(type: string | null | undefined): boolean {
+  return type?.startsWith('xstate.snapshot.') === true;
 }
 
 /** Adds an item to a set, and returns whether it was new. */

@@ -127,6 +127,8 @@ describe('abstract paths', () => {
       },
     });
     expect(pathsOf(machine).paths.map(({ steps }) => steps.map(({ kind }) => kind))).toEqual([
+      // The first snapshot may already pass the guard.
+      [],
       ['event'],
       ['snapshot'],
     ]);

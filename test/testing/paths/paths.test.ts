@@ -93,8 +93,8 @@ describe('pathsOf with actors and delays', () => {
       name,
       pathsOf(mutant).paths.length,
     ]);
-    expect(faults).toContainEqual(['loading after 3 s: removed', 3]);
-    expect(faults).toContainEqual(['loading done: leads to failed', 4]);
+    expect(faults).toContainEqual(['loading after 3 s: removed', 2]);
+    expect(faults).toContainEqual(['loading done: leads to failed', 3]);
     expect(started).toEqual([]);
   });
 
