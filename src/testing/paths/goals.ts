@@ -94,7 +94,7 @@ export class Goals {
   /** With `all`, each type of event is a goal in each state of the chart. */
   coverEvent({ via }: Visit): string[] {
     if (via === null || occasionOf(this.#model) !== 'any') return [];
-    const goal = `send ${JSON.stringify([via.from.state.value, timerOf(via.event) ?? [via.event.type], via.isLate])}`;
+    const goal = `send ${JSON.stringify([via.from.state.value, via.event.type, timerOf(via.event) === undefined, via.isLate])}`;
     return addNew(this.#reached, goal) ? [goal] : [];
   }
 }

@@ -90,6 +90,18 @@ export function timerOf(event: AnyEventObject | undefined): string | undefined {
   return timerIds.get(event) ?? (event.type.startsWith('xstate.after.') ? event.type : undefined);
 }
 
+/**
+ * The running timers and the ended children of a snapshot.
+ * @param isBounded whether the model merges contexts. The data and the ids of events often grow with them, and are left out
+ */
+export function serializePending({ timers, scheduled, ended }: Pending, isBounded: boolean): string {
+  const running = timers.running.map(({ id }) => {
+    const { event, sendId, isCancellable } = scheduled.get(id)!;
+    return `${id} ${isCancellable} ${isBounded || id.startsWith('xstate.') ? '' : serializeExactly([event, sendId])}`;
+  });
+  return `${running} ${ended}`;
+}
+
 /** The id of the child whose end an event reports. */
 export function endedChildOf(type: string): string | undefined {
   return /^xstate\.(?:done|error)\.actor\.(.*[^*])$/s.exec(type)?.[1];
@@ -118,11 +130,8 @@ export class Scheduler {
   schedule(event: AnyEventObject, delayMs: number, sendId: string | undefined): void {
     this.release(sendId);
     if (delayMs === Number.POSITIVE_INFINITY) return;
-    const { type, ...data } = event;
-    const dataText = Object.keys(data).length > 0 ? serializeExactly(data) : undefined;
-    const name = [...new Set([type, sendId, dataText])].filter(Boolean).join(' ');
-    let id = name;
-    for (let copy = 2; this.#scheduled.has(id); copy += 1) id = `${name} #${copy}`;
+    let id = event.type;
+    for (let copy = 2; this.#scheduled.has(id); copy += 1) id = `${event.type} #${copy}`;
     const timer = { id, delayMs: toWholeMs(delayMs) };
     this.#timers = this.#timers.start(timer);
     this.#scheduled = new Map(this.#scheduled).set(id, {

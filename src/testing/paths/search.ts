@@ -6,7 +6,7 @@ import { InPlaceChanges } from './in-place.ts';
 import { listLateVisits } from './late.ts';
 import { trackMissing, watchFields } from './missing.ts';
 import type { PartialModel } from './model.ts';
-import { type Pending, pendingOf, timerOf, withPending } from './pending.ts';
+import { type Pending, pendingOf, serializePending, timerOf, withPending } from './pending.ts';
 import { isRecorded, listEventless, occasionOf, type Runner, type Trace } from './runner.ts';
 import { FieldValues, serializeControlState } from './serialize.ts';
 import { isOwnChart } from './stepper.ts';
@@ -247,10 +247,7 @@ export class Search {
       this.crowdedEvents.add(crowded);
       return null;
     }
-    const timers = pending.timers.running.map(
-      ({ id }) => `${id}${pending.scheduled.get(id)!.isCancellable ? '' : '!'}`,
-    );
-    const running = `${timers} ${pending.ended}`;
+    const running = serializePending(pending, Boolean(serialize ?? maxValues));
     const variant = `${running} ${timing} ${visit.missing.length > 0} ${idsOf(visit.abandoned)}`;
     const zones = known.get(variant) ?? [];
     if (known.size === 0 || this.#isRecorded) this.#work += key.length + WORK_PER_ZONE * zones.length;

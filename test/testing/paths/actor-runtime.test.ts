@@ -22,7 +22,11 @@ const create = (config: object, implementations = {}): AnyStateMachine =>
 const namesOf = (model: Parameters<typeof pathsOf>[0]) => pathsOf(model).paths.map(({ name }) => name);
 
 describe('an event that a machine sends to itself', () => {
-  const sent = { entry: raise({ type: 'reset' }, { delay: 2000 }), on: { reset: 'idle' }, after: { 5000: 'expired' } };
+  const sent = {
+    entry: raise({ type: 'reset' }, { delay: 2000 }),
+    on: { reset: 'idle' },
+    after: { 5000: 'expired' },
+  };
   const form = { initial: 'idle', states: { idle: { on: { submit: 'sent' } }, sent, expired: {} } };
   const needsInput = { context: ({ input }: { input: { a: object } }) => input.a };
 
@@ -35,7 +39,11 @@ describe('an event that a machine sends to itself', () => {
   it('arrives again when the path is taken', () => {
     const machine = create(form);
     const values: unknown[] = [];
-    takePath(pathsOf(machine).paths[0]!, driverOf(machine), () => (step) => void values.push(step.after.value));
+    takePath(
+      pathsOf(machine).paths[0]!,
+      driverOf(machine),
+      () => (step) => void values.push(step.after.value),
+    );
     expect(values).toEqual(['sent', 'idle']);
   });
 
@@ -46,10 +54,20 @@ describe('an event that a machine sends to itself', () => {
   });
 
   it('leaves the search complete if each click starts another timer', () => {
-    const on = { click: { target: '.shown', actions: raise({ type: 'hide' }, { delay: 3000 }) }, hide: '.hidden' };
+    const on = {
+      click: { target: '.shown', actions: raise({ type: 'hide' }, { delay: 3000 }) },
+      hide: '.hidden',
+    };
     const machine = create({ initial: 'hidden', on, states: { hidden: {}, shown: {} } });
     const invariants = { holds: () => true };
     expect(pathsOf({ machine, all: true, invariants })).toMatchObject({ states: 2, report: '' });
+  });
+
+  it('does not grow beyond the bound on the context', () => {
+    const hide = raise(({ context }) => ({ type: 'hide', n: context.n }), { delay: 3000 });
+    const actions = [assign({ n: ({ context }) => context.n + 1 }), hide];
+    const machine = create({ context: { n: 0 }, on: { click: { actions } } });
+    expect(pathsOf({ machine, all: true, maxValues: { n: 3 } })).toMatchObject({ states: 4, cutOff: null });
   });
 
   it('passes through a state, in which the invariants are checked', () => {
@@ -79,7 +97,11 @@ describe('a child machine', () => {
     ['a raised event', { entry: raise({ type: 'go' }), on: { go: 'b' } }, ['open, done', 'open, cancelled']],
     ['a timer that its parent does not notice', { after: { 5: 'b' } }, ['open, done', 'open, cancelled']],
     ['its end', { always: 'end' }, ['open', 'abstract: open, cancelled']],
-    ['an event to its parent', { entry: sendParent({ type: 'cancelled' }) }, ['open', 'abstract: open, done']],
+    [
+      'an event to its parent',
+      { entry: sendParent({ type: 'cancelled' }) },
+      ['open', 'abstract: open, done'],
+    ],
   ])('may start with %s', (_, child, names) => {
     expect(namesOf(createPage(child)).sort()).toEqual(names.sort());
   });
@@ -95,13 +117,19 @@ describe('a child machine', () => {
     const echo = create({ on: { ping: { actions: sendParent({ type: 'pong' }) } } });
     const waiting = { entry: sendTo('echo', { type: 'ping' }), on: { pong: 'idle' } };
     const states = { idle: { on: { ask: 'waiting', skip: 'end' } }, waiting, end: {} };
-    const machine = create({ invoke: { id: 'echo', src: 'echo' }, initial: 'idle', states }, { actors: { echo } });
+    const machine = create(
+      { invoke: { id: 'echo', src: 'echo' }, initial: 'idle', states },
+      { actors: { echo } },
+    );
     expect(pathsOf(machine)).toMatchObject({
       paths: [{ name: 'skip' }, { name: 'abstract: ask, pong [echo is a stub]' }],
       unreached: [],
       report: expect.stringMatching(/^The child machine "echo" .* the path "ask"/),
     });
-    expect(namesOf(machine.provide({ actors: { echo: fromCallback(() => {}) } }))).toEqual(['skip', 'ask, pong']);
+    expect(namesOf(machine.provide({ actors: { echo: fromCallback(() => {}) } }))).toEqual([
+      'skip',
+      'ask, pong',
+    ]);
   });
 
   it('makes paths abstract if it fails at its start, but hides no state', () => {
