@@ -48,8 +48,10 @@ export const CODE_RULES: readonly CodeRule[] = [
       'src/maelstrom/protocol/': 'it runs the protocols of users as real actors',
       'src/server/actors/model/xstate-internals.ts': 'it runs the machines of users as real actors',
       'src/runtime/introspection/invocation-kind.ts': 'it steps promises and callbacks, which are no charts',
-      'src/testing/paths/stepper.ts':
-        'it also steps machines that wait for actors and delays, which the stepper would start',
+      'src/testing/paths/actor-step.ts':
+        'it steps machines that wait for actors and delays, which the stepper would start',
+      'src/testing/paths/step-system.ts': 'it gives these machines a `self` and a parent',
+      'src/testing/paths/replay.ts': 'it compares a path with a real actor',
     },
   },
   {
@@ -72,6 +74,7 @@ export const CODE_RULES: readonly CodeRule[] = [
       'src/client/wire/rich-json.ts': 'it sends dates',
       'src/client/platform.ts': 'it has the clock of a library for other programs',
       'src/server/console/clock.ts': 'it has the clock of a page',
+      'src/testing/paths/replay.ts': 'it gives XState a virtual clock',
       'src/testing/processes/': 'it runs real processes in real time',
     },
   },

@@ -14,7 +14,7 @@ import { Tape } from '../../runtime/accelerate/tape.ts';
 import { MORE } from '../../support/more.ts';
 import { randomActor } from './random-actor.ts';
 
-/** Advances by single milliseconds. XState's `SimulatedClock` does not fire timers of the same millisecond in order. */
+/** Advances by single milliseconds. XState's `SimulatedClock` may leave a due timer for its next increment. */
 function createClock() {
   const timers = new Set<{ leftMs: number; fire(): void }>();
   return {
