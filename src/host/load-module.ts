@@ -32,9 +32,8 @@ export function isPath(argument: string): boolean {
 }
 
 /**
- * Loads a module of the user: TypeScript or JavaScript, ES module or CommonJS. Its imports resolve as in tsc. It
- * gets the packages of its own project, also its own copy of
- * XState: do not use `instanceof` on what it exports.
+ * Loads a module of the user: TypeScript or JavaScript, ES module or CommonJS. Its imports resolve as in tsc. It gets the
+ * packages of its own project, also its own copy of XState: do not use `instanceof` on what it exports.
  *
  * @param path relative to the working directory, or absolute
  * @returns the exports by name; the default export is `default`

@@ -14,8 +14,8 @@ import { type Format, isEmitted, needsCompiler, type Settings } from './resolve.
 import { type CompilerOptions, readCompilerOptions } from './tsconfig.ts';
 
 /**
- * Loads the modules of users, JavaScript as well as TypeScript: with the user's own loader if the process has one, and otherwise with ours.
- * See docs/decisions/0144-module-loader.md.
+ * Loads the modules of users, JavaScript as well as TypeScript: with the user's own loader if the process has one, and
+ * otherwise with ours. See docs/decisions/0144-module-loader.md.
  */
 
 /** The first releases in which the hooks of `module.registerHooks` leave the `require` of CommonJS intact. */

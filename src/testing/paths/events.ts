@@ -244,7 +244,10 @@ export function listAbandoned(before: AnyMachineSnapshot, event: Event, after: A
   return listChildren(before).filter(({ id }) => isStopped(id) && !ended.includes(id));
 }
 
-/** An event in words, as a drawing has it: its type, `done`, `after 2 s` or `reset after 2 s`. Its data is added if others have that type. */
+/**
+ * An event in words, as a drawing has it: its type, `done`, `after 2 s` or `reset after 2 s`. Its data is added if others
+ * have that type.
+ */
 export function eventName(
   { events }: PartialModel<AnyStateMachine>,
   snapshot: AnyMachineSnapshot,

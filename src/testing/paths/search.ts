@@ -37,7 +37,7 @@ const WORK_PER_ZONE = 5;
 const WORK_PER_TIMER_TRIPLE = 0.05;
 /** After so many returns to a known state with other times, the search merges the zones of each state. */
 const MAX_EXACT_ZONES = 500;
-/** A machine may start another timer at each click. The search returns to a known state with only so many of one event. */
+/** A machine may start another timer at each click. The search returns to a known state with at most so many per event. */
 export const MAX_TIMERS_PER_EVENT = 2;
 /** Ends a loop of timers without a delay. */
 const MAX_TIMERS_PER_TICK = 100;
