@@ -1,5 +1,5 @@
 import type { AnyActor, AnyActorScope, AnyEventObject, AnyMachineSnapshot, AnyStateMachine } from 'xstate';
-import { listChildren } from './events.ts';
+import { listChildren } from './children.ts';
 import {
   endedChildOf,
   type NamedAction,
@@ -51,7 +51,7 @@ export class ActorStep {
       // An actor starts its first children before it executes any action.
       this.#deferred.unshift(() => {
         for (const child of Object.values<AnyActor | undefined>(first.children))
-          if (child?.getSnapshot().status === 'active') child.start();
+          if (first.status === 'active' && child?.getSnapshot().status === 'active') child.start();
       });
       return first;
     });
@@ -89,7 +89,11 @@ export class ActorStep {
       emit() {},
       defer: (effect) => this.#defer(effect),
       stopChild: (child) => internalsOf(child as AnyActor)._stop(),
-      actionExecutor: (action) => this.#execute(action),
+      // An actor executes its first actions only when it is started.
+      actionExecutor: (action) =>
+        this.#activity.snapshot === undefined
+          ? this.#defer(() => this.#execute(action))
+          : this.#execute(action),
     };
     this.#system.run(this.#activity, () => {
       this.#commit(event, compute(scope));
@@ -108,7 +112,9 @@ export class ActorStep {
     const { snapshot: before, children } = this.#activity;
     this.#committed = children.length;
     this.#activity.snapshot = after;
-    for (const effect of this.#deferred.splice(0)) effect();
+    // An effect may defer another.
+    for (const effect of this.#deferred) effect();
+    this.#deferred.length = 0;
     const started = children.slice(this.#committed).map(({ id }) => id);
     // An actor without an implementation is no child.
     const remains = (id: string) =>

@@ -1,5 +1,4 @@
 import type {
-  AnyActor,
   AnyActorLogic,
   AnyMachineSnapshot,
   AnyStateMachine,
@@ -11,6 +10,7 @@ import { detectInvocationKind } from '../../runtime/introspection/invocation-kin
 import { durationText, eventText } from '../../runtime/introspection/labels.ts';
 import { listStates } from '../../runtime/introspection/machines.ts';
 import { truncated } from '../../util/format.ts';
+import { type Child, listChildren } from './children.ts';
 import { ROUTE } from './config.ts';
 import { describeFieldsOf, describeMissingResult, watchFields } from './missing.ts';
 import type { PartialModel } from './model.ts';
@@ -124,27 +124,6 @@ function listSentEvents(
     const own = samples.filter((sample) => sample.type === type);
     return own.length === 0 ? [createBareEvent(type)] : own;
   });
-}
-
-/** An invoked or spawned actor. `name` is that of its logic in `setup`, or else its id. */
-export type Child = {
-  readonly id: string;
-  readonly name: string;
-  readonly logic?: AnyActorLogic | undefined;
-};
-
-/** Stands in `outputs` and `errors` for the spawned actors that have neither a name nor an id. */
-export const ANONYMOUS = '(anonymous)';
-
-export function listChildren({ _nodes: nodes, children }: AnyMachineSnapshot): Child[] {
-  const actors = Object.values<AnyActor | undefined>(children).filter((actor) => actor !== undefined);
-  const unimplemented = nodes.flatMap(({ invoke }) => invoke).filter(({ id }) => children[id] === undefined);
-  return [...actors, ...unimplemented].map((child) => toChild(child as AnyActor));
-}
-
-export function toChild({ id, src, sessionId, logic }: AnyActor): Child {
-  const isNamed = typeof src === 'string' && !src.startsWith('xstate.invoke.');
-  return { id, name: isNamed ? src : id === sessionId ? ANONYMOUS : id, logic };
 }
 
 /** The examples that an option such as `outputs` gives for a child. */

@@ -1,6 +1,6 @@
 import type { AnyStateMachine, AnyStateNode } from 'xstate';
 import { listStates } from '../../runtime/introspection/machines.ts';
-import { listChildren } from './events.ts';
+import { listChildren } from './children.ts';
 import type { PartialModel } from './model.ts';
 import { canRest, isChoice, isIdle, stateName, transitionsOf } from './names.ts';
 import { endedChildOf, pendingOf, timerOf } from './pending.ts';

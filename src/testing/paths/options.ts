@@ -1,7 +1,8 @@
 import type { AnyStateMachine } from 'xstate';
 import { listStates } from '../../runtime/introspection/machines.ts';
 import { inWords } from '../../util/usage.ts';
-import { ANONYMOUS, dataText } from './events.ts';
+import { ANONYMOUS } from './children.ts';
+import { dataText } from './events.ts';
 import type { PartialModel } from './model.ts';
 import { endedChildOf } from './pending.ts';
 import type { Search } from './search.ts';

@@ -1,6 +1,7 @@
 import type { AnyEventObject, AnyMachineSnapshot, AnyStateMachine } from 'xstate';
 import { messageOf } from '../../util/format.ts';
-import { isExample, isPromise, listAbandoned, listChildren } from './events.ts';
+import { listChildren } from './children.ts';
+import { isExample, isPromise, listAbandoned } from './events.ts';
 import { Goals } from './goals.ts';
 import { InPlaceChanges } from './in-place.ts';
 import { listLateVisits } from './late.ts';

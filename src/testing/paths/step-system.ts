@@ -7,7 +7,7 @@ import {
   type InspectedMicrostepEvent,
   type InspectionEvent,
 } from 'xstate';
-import { toChild } from './events.ts';
+import { toChild } from './children.ts';
 import { noteMissing } from './missing.ts';
 import type { StartedChild } from './pending.ts';
 import { beforeStart, createEventLimit, IDLE, internalsOf, mute, runsMachine } from './sandbox.ts';

@@ -1,5 +1,5 @@
 import type { AnyEventObject, AnyMachineSnapshot } from 'xstate';
-import type { Child } from './events.ts';
+import type { Child } from './children.ts';
 import type { NamedTransition } from './names.ts';
 import type { Assumption } from './runner.ts';
 

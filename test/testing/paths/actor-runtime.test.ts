@@ -9,7 +9,7 @@ import {
   raise,
   sendParent,
   sendTo,
-  setup,
+  spawnChild,
 } from 'xstate';
 import { checkout } from '../../../examples/checkout.ts';
 import { driverOf, pathsOf, takePath } from '../../../src/testing/paths/index.ts';
@@ -106,6 +106,15 @@ describe('a child machine', () => {
     expect(namesOf(createPage(child)).sort()).toEqual(names.sort());
   });
 
+  it('that ends at once gets the call number that it has in an actor', () => {
+    const entry = [
+      spawnChild('done', { input: 'action' }),
+      assign({ ref: ({ spawn }) => spawn('done', { input: 'assign' }) }),
+    ];
+    const machine = create({ context: {}, entry }, { actors: { done: create({ type: 'final' }) } });
+    expect(pathsOf(machine).paths[0]!.start.started.map(({ input }) => input)).toEqual(['assign', 'action']);
+  });
+
   it('runs no custom action and no other actor', () => {
     const calls: string[] = [];
     const invoke = { src: fromPromise(async () => calls.push('promise')) };
@@ -169,14 +178,17 @@ describe('a change in place', () => {
 
 describe('a path', () => {
   const createOrder = (context: unknown) =>
-    setup({ actors: { load: fromPromise(async () => {}) }, actions: { reset: assign({}) } }).createMachine({
-      context,
-      initial: 'new',
-      states: {
-        new: { entry: [() => {}, { type: 'track', params: { page: 'new' } }], always: 'loading' },
-        loading: { invoke: { src: 'load', input: { id: 7 }, onDone: { actions: 'reset' }, onError: {} } },
+    create(
+      {
+        context,
+        initial: 'new',
+        states: {
+          new: { entry: [() => {}, { type: 'track', params: { page: 'new' } }], always: 'loading' },
+          loading: { invoke: { src: 'load', input: { id: 7 }, onDone: { actions: 'reset' }, onError: {} } },
+        },
       },
-    } as never);
+      { actors: { load: fromPromise(async () => {}) }, actions: { reset: assign({}) } },
+    );
 
   it.each([
     ['real', {}],

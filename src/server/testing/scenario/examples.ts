@@ -1,7 +1,8 @@
 import { type AnyEventObject, type AnyMachineSnapshot, type AnyStateMachine, pathToStateValue } from 'xstate';
 import { withoutConsole } from '../../../host/virtual-globals.ts';
 import { listStates } from '../../../runtime/introspection/machines.ts';
-import { eventsIn, listChildren } from '../../../testing/paths/events.ts';
+import { listChildren } from '../../../testing/paths/children.ts';
+import { eventsIn } from '../../../testing/paths/events.ts';
 import { listUnimplemented, type NamedTransition } from '../../../testing/paths/names.ts';
 import { endedChildOf, pendingOf, withPending } from '../../../testing/paths/pending.ts';
 import { createRecorder } from '../../../testing/paths/recorder.ts';
