@@ -36,19 +36,27 @@ export function findInterference(input: unknown, last: Visit): Interference | nu
   return null;
 }
 
+/** What a step shows besides its state: named actions, the inputs of children, and the sources of eventless transitions. */
+type Effects = { readonly actions: NamedAction[]; readonly inputs: unknown[]; readonly eventless: string[] };
+
+function createEffects(): Effects {
+  return { actions: [], inputs: [], eventless: [] };
+}
+
 /** A started actor without side effects, and its clock. */
 class Replay {
   #actor: AnyActor | undefined;
   readonly #clock = new Clock();
-  /** What the actor has done so far, and what the path has done. */
-  readonly #actual = { actions: [] as NamedAction[], children: [] as AnyActor[] };
-  readonly #expected = { actions: [] as NamedAction[], childIds: [] as string[] };
-  /** The number of actions that were compared. */
-  #compared = 0;
+  /** What the actor has done since the last comparison, and what the path has done. */
+  #actual = createEffects();
+  #expected = createEffects();
+  /** The children that the actor has started, and their ids on the path. */
+  readonly #children: AnyActor[] = [];
+  readonly #childIds: string[] = [];
   #countEvent = createEventLimit();
 
   /** @returns false if the actor cannot take this step */
-  take({ via, state }: Visit, input: unknown, timeMs: number): boolean {
+  take({ via, state, eventless }: Visit, input: unknown, timeMs: number): boolean {
     this.#countEvent = createEventLimit();
     try {
       if (via === null) this.#start(state, input);
@@ -64,23 +72,20 @@ class Replay {
     if (via?.isLate) return true;
     const { actions, children } = pendingOf(state).last;
     this.#expected.actions.push(...actions);
-    this.#expected.childIds.push(...children.flatMap(({ id, isImplemented }) => (isImplemented ? id : [])));
+    this.#expected.eventless.push(...eventless.map(({ node }) => node.id));
+    for (const { id, input } of children.filter(({ isImplemented }) => isImplemented)) {
+      this.#childIds.push(id);
+      this.#expected.inputs.push(input);
+    }
     return true;
   }
 
   isIn(expected: AnyMachineSnapshot): boolean {
-    const describe = (
-      { value, status, context }: AnyMachineSnapshot,
-      actions: NamedAction[],
-      calls: number,
-    ) =>
-      // Each run creates its own functions.
-      serializeExactly([value, status, context, actions.slice(this.#compared), calls], () => 0);
-    const { actions, children } = this.#actual;
-    const agrees =
-      describe(this.#actor!.getSnapshot(), actions, children.length) ===
-      describe(expected, this.#expected.actions, this.#expected.childIds.length);
-    this.#compared = actions.length;
+    // Each run creates its own functions.
+    const describe = ({ value, status, context }: AnyMachineSnapshot, effects: Effects) =>
+      serializeExactly([value, status, context, effects], () => 0);
+    const agrees = describe(this.#actor!.getSnapshot(), this.#actual) === describe(expected, this.#expected);
+    [this.#actual, this.#expected] = [createEffects(), createEffects()];
     return agrees;
   }
 
@@ -89,14 +94,21 @@ class Replay {
     const parent = createActor(IDLE, { clock: this.#clock });
     parent.system.inspect((inspection) => {
       if (inspection.type === '@xstate.event') this.#countEvent(inspection.event);
-      if (inspection.type !== '@xstate.actor') return;
       const actor = inspection.actorRef as AnyActor;
+      if (inspection.type === '@xstate.microstep' && actor._parent === parent)
+        for (const { eventType, source } of inspection._transitions)
+          if (eventType === '') this.#actual.eventless.push(source.id);
+      if (inspection.type !== '@xstate.actor') return;
       mute(actor, (action) => {
         const { type, params } = action;
         if (actor._parent === parent && isNamedAction(action, machine))
           this.#actual.actions.push({ type, params });
       });
-      if (actor._parent?._parent === parent) beforeStart(actor, () => this.#actual.children.push(actor));
+      if (actor._parent?._parent === parent)
+        beforeStart(actor, () => {
+          this.#children.push(actor);
+          this.#actual.inputs.push(actor.options.input);
+        });
     });
     this.#actor = createActor(machine, { id: machine.id, input, parent }).start();
   }
@@ -106,7 +118,7 @@ class Replay {
     const [, kind, id = ''] =
       /^(xstate\.(?:done\.actor|error\.actor|snapshot))\.(.*)$/s.exec(event.type) ?? [];
     // A child without an id of its own has another one in each run.
-    const child = this.#actual.children[this.#expected.childIds.lastIndexOf(id)];
+    const child = this.#children[this.#childIds.lastIndexOf(id)];
     if (child !== undefined && child.getSnapshot().status !== 'active') return false;
     if (child !== undefined && kind !== 'xstate.snapshot') internalsOf(child)._stop();
     this.#actor!.send(child === undefined ? event : { ...event, type: `${kind}.${child.id}` });

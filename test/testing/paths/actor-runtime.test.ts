@@ -141,6 +141,21 @@ describe('a child machine', () => {
     ]);
   });
 
+  it('interferes even if it changes only the eventless transitions of a step', () => {
+    const src = create({ entry: sendParent({ type: 'load' }, { delay: 1 }) });
+    const load = { actions: assign({ isLoaded: true }) };
+    const always = { guard: ({ context }: { context: { isLoaded: boolean } }) => !context.isLoaded, ...load };
+    const states = { a: { after: { 2: 'b' } }, b: { always } };
+    const machine = create({
+      context: { isLoaded: false },
+      invoke: { id: 'kid', src },
+      on: { load },
+      initial: 'a',
+      states,
+    });
+    expect(namesOf(machine)).toContain('abstract: after 2 ms [kid is a stub]');
+  });
+
   it('makes paths abstract if it fails at its start, but hides no state', () => {
     const entry = assign(() => JSON.parse('no browser'));
     const { paths, unreached, report } = pathsOf(createPage({ entry }));
