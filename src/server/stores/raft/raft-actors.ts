@@ -123,6 +123,9 @@ export class RaftActors implements ActorHooks {
     listen(replica.failures, () => this.#lead(null));
     listen(streams.applied, () => this.#reportResults());
     listen(replica.calls, ({ term, requests }) => {
+      // A node that wins an election forwards its own open requests to itself before it announces the change.
+      const { snapshot } = replica.raft;
+      if (term === snapshot.context.term && snapshot.matches('leader')) this.#lead(term);
       if (term !== this.#ledTerm) return;
       const endMs = deps.nowMs() + replica.requests.deadlineMs;
       const timed = requests.map((request) => ({ request, deadlineMs: endMs - request.ageMs }));

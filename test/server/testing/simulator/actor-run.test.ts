@@ -70,7 +70,7 @@ it('a seed repeats a run', () => {
  * Seeds whose short runs of order find the planted bugs, and meet a later version and an edit. A change of the
  * simulator can move them: `npm run mutants -- --only actor-run` detects that.
  */
-const DEPLOY_SEEDS = [3, 6, 14];
+const DEPLOY_SEEDS = [3, 6, 24];
 
 it.each(Object.entries({ order, seats }))(
   '%s survives deploys, rollbacks and changes of leader',
