@@ -132,7 +132,8 @@ export class Cluster<A extends Machines = Machines> {
     const headers = buildHeaders(condition, options.context);
     const { path, isAlone } = buildTarget(key, options);
     const request = { type: 'put', key, method: 'PUT', path, headers, body, isAlone } as const;
-    return { key, value, ...readStamp(await perform(this.#connection, request, options, scheduling)) };
+    const reply = await perform(this.#connection, request, options, scheduling);
+    return markStale({ key, value, ...readStamp(reply) }, reply);
   }
 
   /**
@@ -154,7 +155,7 @@ export class Cluster<A extends Machines = Machines> {
         'in mode vv a deletion removes only the values that its context has seen; pass the `context` of siblings or get',
       );
     }
-    return { key, value: undefined, ...readStamp(reply) };
+    return markStale({ key, value: undefined, ...readStamp(reply) }, reply);
   }
 
   /** Atomically deletes all keys that start with `prefix`, which must not be empty. Returns how many were deleted. */

@@ -12,15 +12,15 @@ type Limits = { readonly signal?: AbortSignal | undefined; readonly deadlineMs?:
 const RENEWALS_MS = 60_000;
 /** With less time left, a call could only be refused, or end as unknown. */
 const LEAST_LEFT_MS = 500;
-/** An abandoned attempt keeps its place for this long, because the node may still work on it. */
-const ABANDONED_MS = 2000;
+/** A node responds within five seconds. After a longer silence, an abandoned attempt is lost, whatever `timeoutMs` is. */
+const ABANDONED_SILENCE_MS = 6000;
+/** A timer can fire this much too early. */
+const TIMER_ERROR_MS = 2;
 const LATE = 'earlier calls have not completed in time';
 
 /** The time of one operation, and its place in the window. It ends at the deadline, with the signal, or with the client. */
 export class Lifetime {
   isOver: boolean;
-  /** Whether it has ended while an attempt was open. */
-  isAbandoned = false;
   readonly deadlineMs: number;
   /** Null for an operation that takes no place. */
   readonly ticket: Ticket | null;
@@ -32,6 +32,8 @@ export class Lifetime {
   #endMs: number;
   #renewsUntilMs: number | undefined;
   #giveUp: (() => void) | null = null;
+  /** Resolves when the attempt that was open at the end of the operation has ended, too. */
+  #abandoned: Promise<void> | null = null;
   /** Why the operation has not got a place. */
   #refusal: string | null = null;
 
@@ -53,8 +55,11 @@ export class Lifetime {
     this.#giveUp?.();
   };
 
+  /** A default deadline starts again when an earlier call completes, because the call has waited behind that one. */
   get leftMs(): number {
-    return Math.max(0, Math.ceil(this.#endMs - nowMs()));
+    const advancedAtMs = this.#isExplicit ? undefined : this.ticket?.advancedAtMs;
+    const endMs = Math.max(this.#endMs, (advancedAtMs ?? Number.NEGATIVE_INFINITY) + this.deadlineMs);
+    return Math.max(0, Math.ceil(endMs - nowMs()));
   }
 
   /** The part of the remaining time in which an attempt can still start. */
@@ -70,23 +75,38 @@ export class Lifetime {
     return new Promise((resolve) => {
       if (this.isOver) return resolve(undefined);
       const startedAtMs = nowMs();
-      const giveUp = () => {
-        exchange?.cancel();
-        done(undefined);
-      };
+      let [onResult, silenceMs] = [resolve, ms];
       const done = (result: T | undefined) => {
         stopTimer();
         if (this.#giveUp === giveUp) this.#giveUp = null;
-        resolve(result);
+        onResult(result);
+      };
+      const cancel = () => {
+        exchange?.cancel();
+        done(undefined);
+      };
+      // The node still works on an abandoned attempt. So that keeps its place until its response, or its silence.
+      const giveUp = () => {
+        const { closed, onClose } = this.#pool;
+        if (exchange === undefined || !this.ticket?.hasPlace || closed.aborted) return cancel();
+        done(undefined);
+        onClose.add(cancel);
+        silenceMs = Math.min(ms, ABANDONED_SILENCE_MS);
+        this.#abandoned = new Promise((end) => {
+          onResult = () => end(void onClose.delete(cancel));
+        });
+        checkSilence();
       };
       const setTimer = (waitMs: number) => {
         const { leftMs } = this;
-        return leftMs <= waitMs ? after(leftMs, this.#end) : after(waitMs, checkSilence);
+        return leftMs <= waitMs && !this.isOver ? after(leftMs, checkDeadline) : after(waitMs, checkSilence);
       };
+      const checkDeadline = () => (this.leftMs > TIMER_ERROR_MS ? checkSilence() : this.#end());
       const checkSilence = () => {
-        const restMs = Math.floor((exchange?.heardAtMs() ?? startedAtMs) + ms - nowMs());
+        const heardAtMs = Math.max(startedAtMs, exchange?.heardAtMs() ?? startedAtMs);
+        const restMs = Math.floor(heardAtMs + silenceMs - nowMs());
         if (restMs > 0) stopTimer = setTimer(restMs);
-        else giveUp();
+        else cancel();
       };
       let stopTimer = setTimer(ms);
       this.#giveUp = giveUp;
@@ -108,7 +128,12 @@ export class Lifetime {
         const refuse = () => ticket.refuse(LATE);
         this.#giveUp = refuse;
         ticket.acquire(resolve, length, hasDeadline);
-        if (hasDeadline && ticket.isWaiting) stopTimer = after(Math.max(0, this.usableMs), refuse);
+        const setTimer = () => {
+          stopTimer = after(Math.max(0, this.usableMs), () =>
+            this.usableMs > TIMER_ERROR_MS ? setTimer() : refuse(),
+          );
+        };
+        if (hasDeadline && ticket.isWaiting) setTimer();
       });
       stopTimer?.();
       this.#giveUp = null;
@@ -153,9 +178,9 @@ export class Lifetime {
 
   close(): void {
     const { ticket } = this;
-    if (ticket?.hasPlace && this.isAbandoned && !this.#pool.closed.aborted) {
+    if (ticket !== null && this.#abandoned !== null) {
       ticket.leaveSeries();
-      after(ABANDONED_MS, () => ticket.end(), { isWeak: true });
+      void this.#abandoned.then(() => ticket.end());
     } else ticket?.end();
     this.#pool.onClose.delete(this.#end);
     this.#subscription?.unsubscribe();

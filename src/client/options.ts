@@ -24,11 +24,11 @@ export type ConnectOptions = {
   /**
    * The time limit for an operation, in milliseconds, including retries and the wait behind other calls. The maximum is
    * 30 minutes, because the cluster deduplicates retried writes for an hour. Without it, an operation waits for as long
-   * as other calls complete, and has 5000 ms from when it is sent.
+   * as other calls complete, and has 5000 ms from when it is sent, or an earlier call has last completed.
    */
   readonly deadlineMs?: number | undefined;
   /**
-   * How many calls of one kind may be open at a time. Further ones wait in order. Lower it for very slow steps or links.
+   * How many calls of one kind may be open at a time. Further ones wait in order. Lower it for very slow links.
    * Reads, writes of keys and each actor type are separate kinds. Default: 128.
    */
   readonly maxOpenCalls?: number | undefined;

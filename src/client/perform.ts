@@ -2,10 +2,11 @@ import { escapeKey } from '../../machines/json.ts';
 import type { Exchanged } from './batches.ts';
 import type { ClientConnection } from './connection.ts';
 import { Lifetime } from './lifetime.ts';
+import type { ClusterNode } from './nodes.ts';
 import { LONGEST_DEADLINE_MS } from './options.ts';
 import { nowMs, randomBits, wallClockMs } from './platform.ts';
 import type { ConnectionPool } from './pool.ts';
-import { type ClusterRequest, EXPIRED_WRITE } from './request.ts';
+import { type ClusterRequest, EXPIRED_WRITE, HEALTH_REQUEST } from './request.ts';
 import { classify, type FailedAttempt, MODE, networkFailure, type ServedReply } from './responses.ts';
 import { SessionCall } from './session-call.ts';
 import type { Placement, Ticket } from './window.ts';
@@ -100,6 +101,10 @@ export async function perform(
       if (ticket?.hasPlace === false) await lifetime.awaitPlace(length);
       if (lifetime.isOver) break;
       const node = session.chooseNode(nowMs());
+      if (session.needsProbe(request, node)) {
+        if (await probe(pool, lifetime, node)) session.probed = node;
+        continue;
+      }
       attempts += 1;
       const mayShare = options.batch && !request.isAlone && !repeatsAlone(last?.failure, batches.isCrowded);
       const isUnrepeatable = request.method !== 'GET' && named === undefined && idempotencyKey === undefined;
@@ -122,7 +127,6 @@ export async function perform(
       }
       if (response === undefined && lifetime.isOver) {
         mayBeApplied ||= request.method !== 'GET';
-        lifetime.isAbandoned = true;
         if (isUnrepeatable && !call.signal?.aborted) nodes.failed(node, startedAtMs);
         // The reason of an earlier failure says more than that the last attempt was aborted.
         last ??= { node: node.url, failure: silence(request, 'no response') };
@@ -166,6 +170,18 @@ export async function perform(
     { ...request, applied, status, isTransient, node: last?.node, attempts, refusal },
     last?.failure.reason ?? 'all nodes have failed recently',
   );
+}
+
+/** Returns whether a node responds. A silent one takes at most half of the remaining time, and then counts as failed. */
+async function probe(pool: ConnectionPool, lifetime: Lifetime, node: ClusterNode): Promise<boolean> {
+  const startedAtMs = nowMs();
+  const response = await lifetime.wait<Exchanged>(
+    Math.min(pool.options.timeoutMs, lifetime.usableMs / 2),
+    (done) => pool.batches.exchange(node, HEALTH_REQUEST, false, done),
+  );
+  const responds = response !== undefined && 'status' in response && response.status < 500;
+  if (!responds && !lifetime.isOver) pool.nodes.failed(node, startedAtMs);
+  return responds;
 }
 
 function place({ method, key, isAlone }: ClusterRequest, scheduling: Scheduling): Placement | null {

@@ -2,7 +2,7 @@ import { Batches } from './batches.ts';
 import { type ClusterNode, Nodes } from './nodes.ts';
 import type { ClientSettings } from './options.ts';
 import { after, nowMs, wallClockMs } from './platform.ts';
-import { type ClusterRequest, EXPIRED_WRITE } from './request.ts';
+import { type ClusterRequest, EXPIRED_WRITE, HEALTH_REQUEST } from './request.ts';
 import { CallWindow } from './window.ts';
 import { RICH_JSON } from './wire/rich-json.ts';
 import { WriteSeries } from './write-series.ts';
@@ -107,7 +107,7 @@ export class ConnectionPool {
       const abort = () => controller.abort();
       const cancel = after(this.options.timeoutMs, abort);
       this.onClose.add(abort);
-      this.send(node, { type: 'health', key: '', method: 'GET', path: '/health' }, controller.signal)
+      this.send(node, HEALTH_REQUEST, controller.signal)
         .then(
           (response) =>
             response.json() as Promise<{ readonly role?: string; readonly leader?: string | null }>,

@@ -19,7 +19,10 @@ export type Entry<T> = {
   readonly ts?: number;
   /** Conflict store in `vv` mode only: pass this context to `put` or `delete` to replace the value. */
   readonly context?: string;
-  /** Conflict store only: no reachable node had all that this client has seen, so the read may have missed a write. */
+  /**
+   * Conflict store only: no reachable node had all writes of this client. A read may have missed one of them, and a
+   * write may lose to one.
+   */
   readonly stale?: true;
 };
 

@@ -22,6 +22,8 @@ export type ClusterRequest = {
   readonly expiresAtMs?: number;
 };
 
+export const HEALTH_REQUEST: ClusterRequest = { type: 'health', key: '', method: 'GET', path: '/health' };
+
 /** Why a write is not sent after its `expiresAtMs`. */
 export const EXPIRED_WRITE =
   'the clock has advanced by more than 30 minutes, as after a sleep, so a retry could apply the write twice';

@@ -1,4 +1,4 @@
-import { MAX_ISSUED_LENGTH, parseToken, type SessionToken } from '../../machines/session/token.ts';
+import { parseToken, type SessionToken } from '../../machines/session/token.ts';
 import type { ClientConnection } from './connection.ts';
 import type { ClusterNode } from './nodes.ts';
 import type { ClusterRequest } from './request.ts';
@@ -25,6 +25,8 @@ const NO_TOKEN: FailedAttempt = {
  * only this call avoids it.
  */
 export class SessionCall {
+  /** The latest node that has responded to a probe. */
+  probed: ClusterNode | null = null;
   readonly #connection: ClientConnection;
   /** Whether the call fails rather than break a session guarantee. */
   readonly #isStrict: boolean;
@@ -33,6 +35,7 @@ export class SessionCall {
   readonly #tokenText: string;
   /** The nodes that have lacked the token in this round, once for each attempt. */
   #behind: ClusterNode[] = [];
+  /** Whether the call has dropped the token. */
   #isStale = false;
   /** The header in which the latest attempt has carried the token. */
   #header: typeof INDEX | typeof SESSION | null = null;
@@ -69,6 +72,15 @@ export class SessionCall {
     return this.#connection.pool.nodes.all.find((node) => !this.#behind.includes(node) && isUsable(node));
   }
 
+  /**
+   * Whether a write must first find out if this node responds. The client's own node would accept the write without the
+   * token, but a silent one would leave its outcome unknown.
+   */
+  needsProbe({ method }: ClusterRequest, node: ClusterNode): boolean {
+    const isDetour = this.#behind.length > 0 && !this.#behind.includes(node);
+    return isDetour && !this.#isStrict && method !== 'GET' && node !== this.probed;
+  }
+
   /** Limits the wait for a silent node, so that time remains for a stale read from one that responds. */
   limitTimeout(timeoutMs: number, leftMs: number): number {
     return this.#isStrict || this.#behind.length === 0
@@ -80,7 +92,7 @@ export class SessionCall {
   addToken(request: ClusterRequest, leftMs: number): ClusterRequest {
     this.#header = this.#chooseHeader(request);
     if (this.#header === null) return request;
-    const headers = { ...request.headers, [this.#header]: this.#tokenText };
+    const headers = { ...request.headers, [this.#header]: this.#isStale ? '0' : this.#tokenText };
     if (this.#header === SESSION && leftMs < LEAST_TIME_TO_WAIT_MS)
       headers['actorum-timeout-ms'] = String(leftMs);
     return { ...request, headers };
@@ -90,12 +102,9 @@ export class SessionCall {
     const token = this.#token;
     if (this.#connection.pool.mode === null && typeof token === 'number')
       return consistency === 'session' ? INDEX : null;
-    // Even a new session marks its writes, so that they replace what their node holds.
+    // Even without a token, the header marks a write, so that it replaces what its node holds.
     if (token === 0) return this.#isStrict && method !== 'GET' ? SESSION : null;
-    if (this.#isStale) return null;
-    if (this.#isStrict || method === 'GET') return SESSION;
-    // A token grows with each restart of a node, until a node has checked and replaced it.
-    return this.#tokenText.length > MAX_ISSUED_LENGTH ? SESSION : null;
+    return this.#isStale && method === 'GET' ? null : SESSION;
   }
 
   /** Updates the session with the result of an attempt, and returns what that result means for the call. */
@@ -112,7 +121,8 @@ export class SessionCall {
         connection.saw(result.index);
       } else if (request.method !== 'GET') {
         const token = parseToken(result.token);
-        if (token !== null) connection.saw(token, this.#header === SESSION ? this.#token : 0);
+        if (token !== null)
+          connection.saw(token, this.#header === SESSION && !this.#isStale ? this.#token : 0);
         else if (this.#isStrict) return NO_TOKEN;
       }
       if (this.#behind.length > 0 && connection.ownsPool) connection.pool.nodes.prefer(node);

@@ -59,6 +59,8 @@ class Lane {
   failure: string | null = null;
   /** The waiting calls without a running deadline, each with the tick at which its wait began. */
   readonly #watched = new Map<Ticket, number>();
+  /** The latest completions, in periods of `TICK_MS`: when each period began, and its lowest serial number. */
+  readonly #periods: { readonly fromMs: number; serial: number }[] = [];
   #tick = 0;
   #completedTick = 0;
   #stopTicks = () => {};
@@ -69,10 +71,19 @@ class Lane {
     this.onIdle = onIdle;
   }
 
-  noteCompletion(): void {
-    this.completedAtMs = nowMs();
+  noteCompletion(serial: number): void {
+    const fromMs = nowMs();
+    this.completedAtMs = fromMs;
     this.#completedTick = this.#tick;
     this.failure = null;
+    const latest = this.#periods.at(-1);
+    if (latest !== undefined && fromMs < latest.fromMs + TICK_MS)
+      latest.serial = Math.min(latest.serial, serial);
+    else if (this.#periods.push({ fromMs, serial }) > DEFAULT_DEADLINE_MS / TICK_MS) this.#periods.shift();
+  }
+
+  findCompletionBefore(serial: number): number {
+    return this.#periods.findLast((period) => period.serial < serial)?.fromMs ?? Number.NEGATIVE_INFINITY;
   }
 
   watch(ticket: Ticket): void {
@@ -133,6 +144,11 @@ export class Ticket {
     return nowMs() - this.#lane.completedAtMs < DEFAULT_DEADLINE_MS;
   }
 
+  /** About when a call of its lane that had started earlier has last completed. */
+  get advancedAtMs(): number {
+    return this.#lane.findCompletionBefore(this.#serial);
+  }
+
   /**
    * Asks for a place. A call that has had one before goes ahead of all later ones.
    * @param length the characters that the call is expected to transfer
@@ -160,7 +176,7 @@ export class Ticket {
    * @param failure why the attempt has failed, or null if the cluster has given a final response
    */
   release(failure: string | null): void {
-    if (failure === null) this.#lane.noteCompletion();
+    if (failure === null) this.#lane.noteCompletion(this.#serial);
     else this.#lane.failure = failure;
     this.#retreat(this.#gates.indexOf(this.target));
   }
@@ -211,8 +227,7 @@ export class Ticket {
       const gate = this.#gates[--this.#stage]!;
       gate.passed -= 1;
       gate.length -= this.#length;
-      // The waiting calls of a target start together after the open ones. In separate requests, they could overtake them.
-      if (gate !== this.target || gate.passed === 0) this.#drain(gate);
+      this.#drain(gate);
     }
   }
 

@@ -166,7 +166,61 @@ it('does not pass the places of aborted calls through the whole queue', async ()
     controller.abort();
   }
   expect(await tally(calls, 0)).toEqual({ unknown: 128, unsent: 372 });
-  expect(await tally([send('other')], 1600)).toEqual({ served: 1 });
+  const other = [send('other', 0, { deadlineMs: 10_000 })];
+  expect([await tally(other, 5400), await tally(other, 200)]).toEqual([{}, { served: 1 }]);
+});
+
+it('keeps the place of a call that is aborted while it waits for its batch', async () => {
+  const client = connect('http://node', { maxOpenCalls: 3, fetch: () => new Promise(() => {}) });
+  const controllers = times(20, () => new AbortController());
+  const calls = [];
+  for (const [id, { signal }] of controllers.entries()) {
+    calls.push(outcomeOf(client.put(`k${id}`, 1, { signal })));
+    await vi.advanceTimersByTimeAsync(0);
+  }
+  for (const controller of controllers) {
+    controller.abort();
+    await vi.advanceTimersByTimeAsync(0);
+  }
+  expect(await tally(calls, 0)).toEqual({ unknown: 3, unsent: 17 });
+  client.close();
+});
+
+it('frees the place of an aborted call when its response arrives', async () => {
+  const { node, send } = createNode({ maxOpenCalls: 1 });
+  node.stepMs = 300;
+  const controller = new AbortController();
+  const calls = [send('a', 0, { signal: controller.signal }), send('b')];
+  await vi.advanceTimersByTimeAsync(10);
+  controller.abort();
+  expect(await tally(calls, 0)).toEqual({ unknown: 1 });
+  expect([await tally(calls, 600), node.mostOpen]).toEqual([{ unknown: 1, served: 1 }, 1]);
+  expect(vi.getTimerCount()).toBe(0);
+});
+
+it('cancels an aborted call when its client is closed', async () => {
+  const { client, send } = createNode();
+  void send('stuck', 0, { deadlineMs: 100 });
+  await vi.advanceTimersByTimeAsync(200);
+  client.close();
+  expect(vi.getTimerCount()).toBe(0);
+});
+
+it('gives a freed place of a key to its next call, while another one is still open', async () => {
+  let count = 0;
+  const fetch = () => sleep(count++ === 0 ? 900 : 10).then(() => Response.json({ index: 1 }));
+  const client = connect('http://node', { batch: false, maxOpenCalls: 4, fetch });
+  const calls = times(20, (number) => outcomeOf(client.put('x', number)));
+  expect([await tally(calls, 300), await tally(calls, 700)]).toEqual([{ served: 19 }, { served: 20 }]);
+});
+
+it('restarts a default deadline while earlier calls complete, but not for later ones', async () => {
+  const fetch = (url: unknown) =>
+    sleep(Number(String(url).split('/').at(-1))).then(() => Response.json({ index: 1 }));
+  const client = connect('http://node', { batch: false, timeoutMs: 30_000, fetch });
+  const put = (ms: number) => outcomeOf(client.put(`${ms}`, 1));
+  expect(await tally([put(4000), put(8000)], 8100)).toEqual({ served: 2 });
+  expect(await tally([put(8000), put(4000)], 8100)).toEqual({ served: 1, unknown: 1 });
 });
 
 it('serves other actors beside a stuck one', async () => {

@@ -74,6 +74,58 @@ describe.each(['lww', 'vv'])('the conflict store in mode %s', (mode) => {
   });
 });
 
+describe('a default client of the conflict store', () => {
+  it('overwrites and deletes its own value from a faster clock', async () => {
+    const cluster = await EmbeddedCluster.plan(['n1', 'n2']);
+    await Promise.all([
+      cluster.run('n1', ...conflictStore('lww'), '--clock-offset-ms', '3600000'),
+      cluster.run('n2', ...conflictStore('lww')),
+    ]);
+    await Promise.all(['n1', 'n2'].map((id) => cluster.ready(id)));
+    let id = 'n1';
+    const client = open('http://balancer', {
+      fetch: (url, init) => fetch(String(url).replace('http://balancer', cluster.url(id)), init),
+    });
+    for (const key of ['changed', 'deleted']) await client.put(key, 'old');
+    await open(cluster.url('n2')).session(client.token).list();
+    id = 'n2';
+    await client.put('changed', 'new');
+    await client.delete('deleted');
+    expect(await client.list()).toMatchObject([{ key: 'changed', value: 'new' }]);
+  });
+
+  it('writes at a node that has its writes, or else without its token', async () => {
+    const { via } = await startPartitioned('lww');
+    await via('n1').put('cart', 'milk');
+    expect(await via('n2', 'n2', 'n1').put('cart', 'tea')).not.toHaveProperty('stale');
+    expect(await via('n2').put('note', 1)).toMatchObject({ stale: true });
+    expect(await via('n2').get('cart')).toMatchObject({ value: undefined, stale: true });
+    expect(await via('n1').get('cart')).toMatchObject({ value: 'tea', stale: true });
+  });
+
+  it('sends no write to a silent node in search of its token', async () => {
+    const { cluster } = await startPartitioned('lww');
+    let [reached, isOtherSilent] = [cluster.url('n1'), false];
+    const silenced: string[] = [];
+    const urls = ['http://a', 'http://b'];
+    let own: string | undefined;
+    const client = open(urls, {
+      timeoutMs: 200,
+      fetch(url, init) {
+        const { origin, pathname } = new URL(String(url));
+        own ??= origin;
+        if (origin === own || !isOtherSilent) return fetch(reached + pathname, init);
+        silenced.push(init!.method!);
+        return new Promise(() => {});
+      },
+    });
+    await client.put('cart', 'milk');
+    [reached, isOtherSilent] = [cluster.url('n2'), true];
+    expect(await client.put('cart', 'tea')).toMatchObject({ stale: true });
+    expect(new Set(silenced)).toEqual(new Set(['GET']));
+  });
+});
+
 describe('a session of the conflict store', () => {
   it('writes only where it can read', async () => {
     const { cluster, via } = await startPartitioned('vv');
