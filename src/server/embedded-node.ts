@@ -153,6 +153,9 @@ const checkArguments = createChecker({
   delete: takes(),
 });
 
+/** The application's own calls are one caller. The id of a client cannot contain a space. */
+const APPLICATION = 'embedded node';
+
 type Server = Pick<HttpServer, 'actors' | 'handle'>;
 
 /**
@@ -247,6 +250,7 @@ export async function callAsApplication<T>(
       headers: null,
       audit: null,
       deadlineMs,
+      id: APPLICATION,
     });
   } catch (error) {
     throw error instanceof HttpError ? new ActorCallFailed(error) : error;

@@ -7,7 +7,8 @@ import { malformed } from '../util/http-error.ts';
 /** How a client says how long it waits, and how it learns that the node is still working for it. See decision 0112. */
 
 const ARRIVED_MS = Symbol('arrived');
-type Stamped = IncomingMessage & { [ARRIVED_MS]?: number };
+const CLIENT = Symbol('client');
+type Stamped = IncomingMessage & { [ARRIVED_MS]?: number; [CLIENT]?: string | undefined };
 
 /** The header `Actorum-Attempt`: a random id of the client, and the number of the HTTP request. */
 const ATTEMPT = /^(\w{1,64})-(\d{1,15})$/;
@@ -18,6 +19,7 @@ export function trackRequests(app: FastifyInstance): void {
   app.server.prependListener('request', (request: Stamped, response) => {
     request[ARRIVED_MS] = monotonicMs();
     const [, client, digits] = ATTEMPT.exec(String(request.headers['actorum-attempt'] ?? '')) ?? [];
+    request[CLIENT] = client;
     if (client === undefined) return;
     const attempts = attemptsByClient.get(client) ?? new Set();
     attemptsByClient.set(client, attempts.add(Number(digits)));
@@ -33,6 +35,11 @@ export function trackRequests(app: FastifyInstance): void {
       return { ...(payload as object), attempts: [...(attemptsByClient.get(client) ?? [])] };
     };
   });
+}
+
+/** Returns the id of the client that has sent a request or its batch, if it has named one. */
+export function findClient({ raw }: FastifyRequest): string | undefined {
+  return (raw as Stamped)[CLIENT];
 }
 
 /**

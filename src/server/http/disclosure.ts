@@ -25,6 +25,8 @@ import { failure } from './route-helpers.ts';
 export type Caller = {
   /** Until when it waits, on the monotonic clock; Infinity without a deadline. If omitted, overload does not refuse it. */
   readonly deadlineMs?: number | undefined;
+  /** @see ActorOperation.caller */
+  readonly id?: string | undefined;
   readonly actors: ActorService;
   /** Calls the `authorize` hook; null if no hook applies to this caller. */
   readonly ask: Ask | null;

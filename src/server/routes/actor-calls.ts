@@ -154,7 +154,12 @@ function buildOperation(call: ActorCall, field: string, text: string | null): Ac
 }
 
 /** Runs an operation on the store. All but events and plain creations go to the audit log. @throws HttpError */
-function submit({ actors, headers, audit, deadlineMs }: Caller, op: ActorOperation, payloadBytes: number) {
+function submit(
+  { actors, headers, audit, deadlineMs, id }: Caller,
+  op: ActorOperation,
+  payloadBytes: number,
+) {
+  if (id !== undefined) (op as { caller?: string }).caller = id;
   const timeoutMs = deadlineMs === undefined ? undefined : deadlineMs - monotonicMs();
   const response = traceRequest(op, headers, (traced) =>
     actors.request(traced, payloadBytes + ENVELOPE_BYTES, timeoutMs),

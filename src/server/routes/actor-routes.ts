@@ -15,7 +15,7 @@ import { MAX_IMPORT_BYTES } from '../actors/step/export.ts';
 import { formatHistoryItem } from '../actors/step/history.ts';
 import { isCurrent } from '../actors/step/step.ts';
 import { Cursors } from '../http/cursors.ts';
-import { parseDeadline } from '../http/deadlines.ts';
+import { findClient, parseDeadline } from '../http/deadlines.ts';
 import { type Caller, unlessForbidden } from '../http/disclosure.ts';
 import {
   etag,
@@ -69,6 +69,7 @@ export function addActorRoutes(routes: RouteContext): void {
       isRich: request.headers.accept?.includes(RICH_JSON) === true,
       headers: request.headers,
       deadlineMs: parseDeadline(request),
+      id: findClient(request),
       audit: (entry, operation) => routes.audit(request, entry, operation),
     };
   };

@@ -3,7 +3,7 @@ import { monotonicMs } from '../../host/clock.ts';
 import { READ_REFUSALS } from '../../replica/raft/index.ts';
 import type { Sliced } from '../../util/sliced.ts';
 import type { StoreResponse } from '../actors/actor-service.ts';
-import { parseDeadline } from '../http/deadlines.ts';
+import { findClient, parseDeadline } from '../http/deadlines.ts';
 import { parseIdempotencyHeaders, scopeNumberedKey } from '../http/headers.ts';
 import { ENVELOPE_BYTES, failure, withConditions } from '../http/route-helpers.ts';
 import { describeStall } from '../stores/raft/advice.ts';
@@ -41,6 +41,7 @@ export async function commit(
     withConditions(op, null, key),
     bytes + ENVELOPE_BYTES,
     timeoutMs,
+    findClient(request),
   );
   if (index === null || outcome.type === 'error') throw failure(outcome);
   return { outcome, index };

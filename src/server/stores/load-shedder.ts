@@ -7,6 +7,11 @@ import { type KeyTransaction, listSteps } from '../wire/transactions.ts';
 
 /** A request is admitted if it is expected to wait for at most this share of its time. The rest is for errors. */
 const WAIT_SHARE = 0.7;
+/**
+ * The same for a caller with less than an equal share of the open requests for its actor, or for the log. A step that
+ * would start too late is still refused by its owner, but a write cannot be withdrawn from the log.
+ */
+const MODEST_WAIT_SHARE = { actor: Number.POSITIVE_INFINITY, log: 0.9 } as const;
 /** The expectation counts only once the oldest request has waited for this share of the allowed wait. */
 const EVIDENCE_SHARE = 0.2;
 /** A queue stays under control for this long after its latest refusal or timeout. */
@@ -28,11 +33,16 @@ type Ticket = { readonly arrivedMs: number; readonly target: string; isOpen: boo
  * It runs on the node that the client has called, before the request goes anywhere, so a refusal is definite and costs
  * no commit. By Little's law, the node's own open requests and their rate of completion give the wait, wherever the
  * bottleneck is.
+ *
+ * Callers take turns in the executor, so each has its own estimate for actors. The log and a single actor serve in the
+ * order of arrival. There, the callers with the longest backlogs are refused first, which leaves time for the others.
  */
 export class LoadShedder {
   readonly #queues = new TransientMap<string, Queue>();
+  readonly #backlogs = new Backlogs();
   readonly #nowMs: () => number;
   readonly #longestMs: number;
+  #sweepAtMs = 0;
 
   /** @param longestMs the node's own time limit for a request */
   constructor(nowMs: () => number, longestMs: number) {
@@ -44,6 +54,7 @@ export class LoadShedder {
    * Returns the function that takes the response to a request, or null if the request was refused through `respond`.
    * @param timeoutMs the time that the caller has left; Infinity if it has no deadline
    * @param server the process that will serve the request. Each has its own estimates
+   * @param writer the caller of a write of keys. An operation on an actor names its caller itself
    */
   admit(
     op: ClientOperation,
@@ -51,14 +62,19 @@ export class LoadShedder {
     timeoutMs: number,
     respond: Respond,
     server = '',
+    writer = '',
   ): Respond | null {
     const kind = classify(op, bytes);
     if (kind === null) return respond;
-    const name = `${server} ${kind}`;
-    const target = isForOwner(op) ? op.id : ALL_KEYS;
-    const queue = this.#queues.get(name) ?? new Queue();
-    const limitMs = WAIT_SHARE * Math.min(timeoutMs, this.#longestMs);
+    const [target, caller] = isForOwner(op) ? [op.id, op.caller ?? ''] : [ALL_KEYS, writer];
+    const name = `${server} ${kind} ${target === ALL_KEYS ? '' : caller}`;
+    const line = `${kind} ${target}`;
     const nowMs = this.#nowMs();
+    if (nowMs >= this.#sweepAtMs) this.#sweep(nowMs);
+    const queue = this.#queues.get(name) ?? new Queue();
+    const modestShare = MODEST_WAIT_SHARE[target === ALL_KEYS ? 'log' : 'actor'];
+    const share = this.#backlogs.isModest(line, caller) ? modestShare : WAIT_SHARE;
+    const limitMs = share * Math.min(timeoutMs, this.#longestMs);
     const isReserved = (kind === LOCKS.take || kind === LOCKS.release) && queue.size < LOCKS.open;
     if (!isReserved && !queue.admits(target, limitMs, nowMs)) {
       const text = `overloaded: this request would wait too long behind other ${kind}; retry later, or reduce the rate`;
@@ -70,13 +86,21 @@ export class LoadShedder {
     }
     this.#queues.set(name, queue);
     const ticket = queue.add(target, nowMs);
+    this.#backlogs.count(line, caller, 1);
     return (response) => {
+      this.#backlogs.count(line, caller, -1);
       const { outcome } = response;
       const endMs = this.#nowMs();
       queue.remove(ticket, outcome.type === 'error' ? outcome.code : null, endMs);
       if (queue.isCalm(endMs)) this.#queues.delete(name);
       respond(response);
     };
+  }
+
+  /** Forgets the queues of callers that have left after an overload. */
+  #sweep(nowMs: number): void {
+    this.#sweepAtMs = nowMs + MEMORY_MS;
+    for (const [name, queue] of this.#queues.entries()) if (queue.isCalm(nowMs)) this.#queues.delete(name);
   }
 }
 
@@ -99,7 +123,31 @@ function classifySmall(transaction: KeyTransaction): string {
   return write.range.to === `${write.range.from}\0` ? LOCKS.release : 'writes';
 }
 
-/** The open requests of one kind. Their targets take turns, as the actors of one type do in the executor. */
+/** Counts the open requests of each caller in each line: that of one actor, or that of the log. */
+class Backlogs {
+  readonly #lines = new TransientMap<string, { size: number; readonly byCaller: Map<string, number> }>();
+
+  /** Whether a caller would have less than an equal share of the line, even with one more request. */
+  isModest(line: string, caller: string): boolean {
+    const found = this.#lines.get(line);
+    if (found === undefined) return false;
+    const own = found.byCaller.get(caller) ?? 0;
+    const callers = found.byCaller.size + (own === 0 ? 1 : 0);
+    return (own + 1) * callers < found.size + 1;
+  }
+
+  count(line: string, caller: string, change: 1 | -1): void {
+    const found = this.#lines.get(line) ?? { size: 0, byCaller: new Map<string, number>() };
+    if (found.size === 0) this.#lines.set(line, found);
+    found.size += change;
+    const own = (found.byCaller.get(caller) ?? 0) + change;
+    if (own === 0) found.byCaller.delete(caller);
+    else found.byCaller.set(caller, own);
+    if (found.size === 0) this.#lines.delete(line);
+  }
+}
+
+/** The open requests of one kind, and for actors of one caller. Their targets take turns, as the actors of one type do in the executor. */
 class Queue {
   #oldest: Ticket | null = null;
   #newest: Ticket | null = null;

@@ -46,6 +46,8 @@ function createServer(latencyMs = 0) {
         call.ms = schedule.nowMs - call.sentMs;
         call.end = outcome.type !== 'error' ? 'served' : outcome.code === ERROR.timeout ? 'late' : 'refused';
       },
+      '',
+      Reflect.get(fields, 'caller'),
     );
     if (respond === null) return call;
     const timeout = { outcome: { type: 'error', code: ERROR.timeout, text: '' }, index: null } as const;
@@ -145,6 +147,16 @@ it('refuses neither other actors nor a pause while one actor is flooded', () => 
   expect([...flood.filter(({ id }) => id !== 'hot'), pause].filter(({ end }) => end !== 'served')).toEqual(
     [],
   );
+});
+
+it.each([LOG, 'hot'])('refuses the caller that floods the queue of %s, and not another one', (id) => {
+  const { send, offer, run } = createServer();
+  const others = Array.from({ length: 200 }, () => {
+    offer(3, 100, LIMIT_MS, () => id);
+    return send(id, NO_DEADLINE, undefined, { caller: 'other' });
+  });
+  run(LIMIT_MS);
+  expect(count(others, 'served')).toBe(others.length);
 });
 
 it('serves callers without a deadline beside a queue that stands at three seconds', () => {

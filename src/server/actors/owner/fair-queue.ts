@@ -11,14 +11,25 @@ type Branch<T> = {
   /** In the order in which they are served. */
   readonly children: TransientMap<string, Branch<T>>;
   readonly items: Set<T>;
+  /** The virtual time of its parent at which its next turn is due. */
+  dueMs: number;
+  /** The time that a child would have used by now, if it had always had an equal share. */
+  virtualMs: number;
+  /** The due times of the children that have used more than their share, and have no items now. */
+  debts: Map<string, number> | null;
 };
 
 /** An item waits in at most this many sibling flows, because one actor can have thousands of senders. */
 const MAX_SIBLINGS = 4;
+/** Flows whose turns are at most this far apart are served together. */
+const QUANTUM_MS = 25;
 
 /**
  * A hierarchical round-robin queue. At each level the flows take turns, so neither a flow with many items nor a group of
  * many flows starves the others. An item can wait in several flows, and is served by the first that reaches it.
+ *
+ * If `serve` is told how long the work took, the flows share that time instead: the one that has used the least goes
+ * first (Goyal et al. 1996, "Start-time Fair Queueing", with the virtual time of Bennett and Zhang's WF²Q+).
  */
 export class FairQueue<T> {
   readonly #root = createBranch<T>([], null);
@@ -57,22 +68,23 @@ export class FairQueue<T> {
     for (let branch of this.#branchesByItem.get(item) ?? []) {
       branch.items.delete(item);
       for (; branch.parent !== null && branch.items.size + branch.children.size === 0; branch = branch.parent)
-        branch.parent.children.delete(branch.flow.at(-1)!);
+        removeBranch(branch, branch.parent);
     }
     this.#branchesByItem.delete(item);
   }
 
-  /** Returns up to `limit` items with their flows: all of the first flow, then those of the next. They stay queued. */
+  /** Returns up to `limit` items with their flows: all of the first flow, then the next if it is due. They stay queued. */
   peek(limit: number): ReadonlyMap<T, Flow> {
     const found = new Map<T, Flow>();
-    const visit = ({ flow, items, children }: Branch<T>) => {
+    const visit = (branch: Branch<T>) => {
+      const { flow, items } = branch;
       const quota = this.#quotas[flow.length - 1];
       if (quota !== undefined && (this.#inFlight.get(flow.join('/')) ?? 0) >= quota) return;
       for (const item of items) {
         if (found.size >= limit) return;
         if (!found.has(item)) found.set(item, flow);
       }
-      for (const child of children.values()) {
+      for (const child of orderChildren(branch)) {
         if (found.size >= limit) return;
         visit(child);
       }
@@ -81,16 +93,22 @@ export class FairQueue<T> {
     return found;
   }
 
-  /** Removes an item that has been served, and moves its flow behind the others at each level. */
-  serve(item: T, flow: Flow): void {
-    this.delete(item);
-    let { children } = this.#root;
+  /**
+   * Removes an item that has been served, and moves its flow behind the others at each level.
+   * @param ms how long its work took
+   */
+  serve(item: T, flow: Flow, ms = 0): void {
+    let branch = this.#root;
     for (const key of flow) {
+      const { children } = branch;
       const child = children.get(key);
-      if (child === undefined) return;
+      if (child === undefined) break;
       if (children.size > 1 && children.delete(key)) children.set(key, child);
-      children = child.children;
+      child.dueMs += ms;
+      branch.virtualMs += ms / children.size;
+      branch = child;
     }
+    this.delete(item);
   }
 
   /** Serves and returns the next item of a flow that is below its quotas. */
@@ -117,5 +135,28 @@ function countChildBranches<T>(branch: Branch<T>, branches: readonly Branch<T>[]
 }
 
 function createBranch<T>(flow: Flow, parent: Branch<T> | null): Branch<T> {
-  return { flow, parent, children: new TransientMap(), items: new Set() };
+  const key = flow.at(-1)!;
+  const dueMs = Math.max(parent?.virtualMs ?? 0, parent?.debts?.get(key) ?? 0);
+  parent?.debts?.delete(key);
+  return { flow, parent, children: new TransientMap(), items: new Set(), dueMs, virtualMs: 0, debts: null };
+}
+
+/** A flow that sends one item at a time is often empty. It must not get a new share each time. */
+function removeBranch<T>({ flow, dueMs }: Branch<T>, parent: Branch<T>): void {
+  const key = flow.at(-1)!;
+  parent.children.delete(key);
+  if (parent.children.size === 0) parent.debts = null;
+  else if (dueMs > parent.virtualMs) {
+    parent.debts ??= new Map();
+    parent.debts.set(key, dueMs);
+  }
+}
+
+/** Returns the children whose turns are due, in order, and advances the virtual time to the first of them. */
+function orderChildren<T>(branch: Branch<T>): Iterable<Branch<T>> {
+  if (branch.virtualMs === 0 || branch.children.size === 0) return branch.children.values();
+  const ordered = [...branch.children.values()].sort((a, b) => a.dueMs - b.dueMs);
+  branch.virtualMs = Math.max(branch.virtualMs, ordered[0]!.dueMs);
+  for (const [key, dueMs] of branch.debts ?? []) if (dueMs <= branch.virtualMs) branch.debts!.delete(key);
+  return ordered.filter(({ dueMs }) => dueMs <= ordered[0]!.dueMs + QUANTUM_MS);
 }

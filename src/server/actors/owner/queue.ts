@@ -1,6 +1,7 @@
 import { invariant } from '../../../../machines/assert.ts';
 import { TransientMap } from '../../../util/transient-map.ts';
 import type { ActorRow } from '../../wire/actor-changes.ts';
+import type { ActorOperation } from '../../wire/operations.ts';
 import { countOrders, type JobCause, type StepReport } from '../executor/protocol.ts';
 import { splitName } from '../model/record.ts';
 import type { Edit, UserCodeFault } from '../step/step.ts';
@@ -94,6 +95,8 @@ export class JobQueue {
   #isSlowWaiting = false;
   /** Whether a fast actor has run since a slow actor last ran. If not, slow actors need not wait. */
   #hasFastActorRun = false;
+  /** How much longer the others have run than the slow actors that have waited for them. Negative during their pause. */
+  #slowCreditMs = 0;
 
   constructor(store: ActorStore, deps: OwnerDependencies) {
     this.#store = store;
@@ -231,10 +234,11 @@ export class JobQueue {
 
   /** Adds an actor to the queue for the executor. */
   enqueueForExecutor(actor: LoadedActor): void {
-    let previousType = '';
+    let previous: Job | undefined;
     for (const job of actor.queue.slice(0, LOOKAHEAD_JOBS)) {
-      if (job.cause.type !== previousType) this.#queueOf(actor).add(actor, flowOf(job));
-      previousType = job.cause.type;
+      if (job.cause.type !== previous?.cause.type || callerOf(job) !== callerOf(previous))
+        this.#queueOf(actor).add(actor, flowOf(job));
+      previous = job;
     }
   }
 
@@ -248,24 +252,33 @@ export class JobQueue {
     return this.#fastActors.peek(limit);
   }
 
-  /** Removes an actor from the queue for the executor, and lets the other flows go first. */
-  endSequence(actor: LoadedActor, flow: Flow): void {
-    this.#queueOf(actor).serve(actor, flow);
+  /**
+   * Removes an actor from the queue for the executor, and lets the other flows go first.
+   * @param steps the steps that it has taken, whose time its flow is charged
+   */
+  endSequence(actor: LoadedActor, flow: Flow, steps: readonly StepReport[] = []): void {
+    this.#queueOf(actor).serve(actor, flow, sumDurations(steps));
   }
 
-  /** Records how long an actor's steps took. If they were slow and other actors have work, all slow actors pause. */
+  /** Records how long an actor's steps took. If it was a slow actor's turn and others have work, all slow actors pause. */
   noteSequence(actor: LoadedActor, steps: readonly StepReport[]): void {
     const { timers, wake } = this.#deps;
-    const ms = steps.reduce((sum, { durationMs }) => sum + durationMs, 0);
+    const ms = sumDurations(steps);
     const jobs = steps.reduce((sum, step) => sum + countOrders(step), 0);
     actor.stepMs = Math.min(actor.latestStepMs, ms / jobs);
     actor.latestStepMs = ms / jobs;
+    const wasSlow = actor.isSlow;
     actor.isSlow = ms >= SLOW_MS;
-    if (!actor.isSlow) return;
+    if (!wasSlow) {
+      this.#slowCreditMs = this.#slowActors.size > 0 ? this.#slowCreditMs + ms : 0;
+      return;
+    }
+    this.#slowCreditMs = Math.max(0, this.#slowCreditMs) - ms;
+    if (this.#slowCreditMs >= 0) return;
     this.#isSlowWaiting = this.#hasFastActorRun || this.#fastActors.size > 0;
     this.#hasFastActorRun = false;
     if (!this.#isSlowWaiting) return;
-    timers.set(SLOW_TIMER, ms, () => {
+    timers.set(SLOW_TIMER, -this.#slowCreditMs, () => {
       this.#isSlowWaiting = false;
       wake();
     });
@@ -289,9 +302,18 @@ export class JobQueue {
   }
 }
 
-function flowOf({ actor, cause: { type } }: Job): Flow {
-  if (type === 'message') return actor.messageFlow;
-  return [type === 'due' ? 'timer' : type, splitName(actor.name)[0]];
+function flowOf(job: Job): Flow {
+  const { actor, cause } = job;
+  if (cause.type === 'message') return actor.messageFlow;
+  return [cause.type === 'due' ? 'timer' : cause.type, splitName(actor.name)[0], callerOf(job)];
+}
+
+function callerOf({ cause }: Job): string {
+  return (cause as Partial<ActorOperation>).caller ?? '';
+}
+
+function sumDurations(steps: readonly StepReport[]): number {
+  return steps.reduce((sum, { durationMs }) => sum + durationMs, 0);
 }
 
 function createLoadedActor(name: string): LoadedActor {

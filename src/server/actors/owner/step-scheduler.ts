@@ -240,7 +240,7 @@ export class StepScheduler {
       taken.reduce((sum, report) => sum + countOrders(report), 0),
     );
     if (reports.length === 0) return 0;
-    queue.endSequence(actor, flow);
+    queue.endSequence(actor, flow, reports);
     queue.noteSequence(actor, reports);
     let reported = 0;
     for (const report of taken) {

@@ -422,8 +422,8 @@ export class NetworkNode extends ClusterNode implements ServedNode {
     return this.#compactor.compact();
   }
 
-  request(op: ClientOperation, bytes: number, timeoutMs?: number): Promise<StoreResponse> {
-    return new Promise((resolve) => this.serve(op, bytes, resolve, timeoutMs));
+  request(op: ClientOperation, bytes: number, timeoutMs?: number, writer?: string): Promise<StoreResponse> {
+    return new Promise((resolve) => this.serve(op, bytes, resolve, timeoutMs, writer));
   }
 
   /** The same as `request`, with a callback. */
@@ -432,6 +432,7 @@ export class NetworkNode extends ClusterNode implements ServedNode {
     requestBytes: number,
     respond: (response: StoreResponse) => void,
     timeoutMs?: number,
+    writer?: string,
   ): void {
     for (const tracer of this.#wire.tracers) tracer.heard(CLIENT, this.id, op);
     const done = (response: StoreResponse) => {
@@ -444,7 +445,7 @@ export class NetworkNode extends ClusterNode implements ServedNode {
     }
     const bytes = requestBytes + this.#estimateResult(op);
     const ask = (onResponse: typeof respond) =>
-      this.ask(op, bytes, (response) => onResponse(this.#softenRefusal(response)), timeoutMs);
+      this.ask(op, bytes, (response) => onResponse(this.#softenRefusal(response)), timeoutMs, writer);
     if (canGrow(op)) this.#gate.admit(op, bytes, ask, done);
     else ask(done);
   }

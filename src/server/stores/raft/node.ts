@@ -267,13 +267,20 @@ export class ClusterNode implements NodeCore {
   /**
    * Submits an operation to the cluster. Calls `done` exactly once, with the outcome or an error.
    * @param timeoutMs see `ActorService.request`
+   * @param writer see `ServedNode.request`
    */
-  ask(op: ClientOperation, bytes: number, done: (response: StoreResponse) => void, timeoutMs?: number): void {
+  ask(
+    op: ClientOperation,
+    bytes: number,
+    done: (response: StoreResponse) => void,
+    timeoutMs?: number,
+    writer?: string,
+  ): void {
     if (op.type === 'renew_leases')
       return renewLeases(op.ids, (part, next) => this.#submitOne(part, bytes, next), done);
     if (timeoutMs === undefined) return this.#submitOne(op, bytes, done);
     const { leader } = this.replica.raft.snapshot.context;
-    const respond = this.#shedder.admit(op, bytes, timeoutMs, done, leader ?? '');
+    const respond = this.#shedder.admit(op, bytes, timeoutMs, done, leader ?? '', writer);
     if (respond !== null)
       this.#submitOne(op, bytes, respond, Math.max(0, this.replica.requests.deadlineMs - timeoutMs));
   }

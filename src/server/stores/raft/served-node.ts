@@ -66,8 +66,11 @@ export type ServedNode = {
   readonly clusterId: string;
   /** The number of client requests in flight. */
   readonly openRequests: number;
-  /** Executes an operation on the cluster. The promise never rejects: errors are returned as part of the result. */
-  request(op: ClientOperation, bytes: number, timeoutMs?: number): Promise<StoreResponse>;
+  /**
+   * Executes an operation on the cluster. The promise never rejects: errors are returned as part of the result.
+   * @param writer the caller of a write of keys. It is no part of that operation, which goes into the log
+   */
+  request(op: ClientOperation, bytes: number, timeoutMs?: number, writer?: string): Promise<StoreResponse>;
   /** Resolves to true once this node has applied log index `index`, or to false after `timeoutMs`. */
   reaches(index: number, timeoutMs: number): Promise<boolean>;
   /** This node's own copy of the keys. Call `awaitReadable` before reading it, and change it only through `request`. */
