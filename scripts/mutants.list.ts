@@ -939,6 +939,47 @@ export const MUTANTS: readonly Mutant[] = [
     test: 'test/client/connect.test.ts',
     title: 'a batch that a proxy gives up',
   },
+  // Under load, a cluster recovers, isolates its callers, and completes finite programs.
+  {
+    name: 'the waiting calls of a key start in rounds',
+    file: 'src/client/window.ts',
+    search: '      this.#drain(gate);\n',
+    replace: 'if (gate !== this.target || gate.passed === 0) this.#drain(gate);\n',
+    test: 'test/client/window.test.ts',
+    title: 'gives a freed place of a key to its next call',
+  },
+  {
+    name: 'an abandoned call keeps its place for a fixed time',
+    file: 'src/client/lifetime.ts',
+    search: 'void this.#abandoned.then(() => ticket.end());',
+    replace: 'after(2000, () => ticket.end());',
+    test: 'test/server/testing/load/load.test.ts',
+    title: 'popular page',
+  },
+  {
+    name: 'all callers wait in one queue',
+    file: 'src/server/http/deadlines.ts',
+    search: 'request[CLIENT] = client;',
+    replace: '',
+    test: 'test/server/testing/load/load.test.ts',
+    title: 'serves webhooks beside an import',
+  },
+  {
+    name: 'a call that is refused for overload is retried without a backoff',
+    file: 'src/client/perform.ts',
+    search: 'await lifetime.wait(waitMs);',
+    replace: '',
+    test: 'test/server/testing/load/load.test.ts',
+    title: 'serves webhooks beside an import',
+  },
+  {
+    name: 'a new leader drops the events that have waited at it',
+    file: 'src/server/stores/raft/raft-actors.ts',
+    search: "snapshot.matches('leader')",
+    replace: 'false',
+    test: 'test/server/testing/load/load.test.ts',
+    title: 'while it becomes the leader',
+  },
   // A lock has one holder at a time.
   {
     name: 'a waiter takes the lock when its predecessor gives up',
