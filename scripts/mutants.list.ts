@@ -953,7 +953,7 @@ export const MUTANTS: readonly Mutant[] = [
     file: 'src/client/lifetime.ts',
     search: 'void this.#abandoned.then(() => ticket.end());',
     replace: 'after(2000, () => ticket.end());',
-    test: 'test/server/testing/load/load.test.ts',
+    test: 'test/server/testing/simulator/load.test.ts',
     title: 'popular page',
   },
   {
@@ -961,7 +961,7 @@ export const MUTANTS: readonly Mutant[] = [
     file: 'src/server/http/deadlines.ts',
     search: 'request[CLIENT] = client;',
     replace: '',
-    test: 'test/server/testing/load/load.test.ts',
+    test: 'test/server/testing/simulator/load.test.ts',
     title: 'serves webhooks beside an import',
   },
   {
@@ -969,7 +969,7 @@ export const MUTANTS: readonly Mutant[] = [
     file: 'src/client/perform.ts',
     search: 'await lifetime.wait(waitMs);',
     replace: '',
-    test: 'test/server/testing/load/load.test.ts',
+    test: 'test/server/testing/simulator/load.test.ts',
     title: 'serves webhooks beside an import',
   },
   {
@@ -977,7 +977,7 @@ export const MUTANTS: readonly Mutant[] = [
     file: 'src/server/stores/raft/raft-actors.ts',
     search: "snapshot.matches('leader')",
     replace: 'false',
-    test: 'test/server/testing/load/load.test.ts',
+    test: 'test/server/testing/simulator/load.test.ts',
     title: 'while it becomes the leader',
   },
   // A lock has one holder at a time.

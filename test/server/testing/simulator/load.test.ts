@@ -1,8 +1,8 @@
 import { expect, it } from 'vitest';
 import { MORE, SOAK } from '../../../support/more.ts';
-import { simulateLoad } from './load-run.ts';
-import { describeRun, findBrokenPromises } from './promises.ts';
-import { drawScenario, type Program, type Scenario } from './scenario.ts';
+import { simulateLoad } from './load/load-run.ts';
+import { describeRun, findBrokenPromises } from './load/promises.ts';
+import { drawScenario, type Program, type Scenario } from './load/scenario.ts';
 
 async function check(scenario: Scenario) {
   const history = await simulateLoad(scenario);
@@ -57,21 +57,14 @@ it('completes an import for one slow actor beside an import for many', async () 
   await check(beside(webhooks(1, 1), job(20, 460, 'hot'), job(150, 130)));
 });
 
-it.each([1, 2, 3])(
-  'serves the events that wait at a node while it becomes the leader (seed %d)',
-  async (seed) => {
-    const page: Program = { via: 'http', pace: { perSecond: 20 }, call: 'get', target: 'hot', startMs: 0 };
-    const disturbance = { kind: 'kill', atMs: 500, ms: 2000 } as const;
-    const { calls } = await check({
-      seed,
-      nodes: 3,
-      syncMs: 1,
-      programs: [page, webhooks(20, 1)],
-      disturbance,
-    });
-    expect(calls.filter(({ startMs, endMs }) => endMs - startMs > 3000)).toEqual([]);
-  },
-);
+it.each([1, 2, 3])('serves the events that wait at a node while it becomes the leader (%d)', async (seed) => {
+  // The responses to these reads keep a node from resending its events.
+  const page: Program = { via: 'http', pace: { perSecond: 20 }, call: 'get', target: 'hot', startMs: 0 };
+  const workers: Program = { ...job(60, 20), pace: { workers: 2 } };
+  const disturbance = { kind: 'kill', atMs: 500, ms: 2000 } as const;
+  const { calls } = await check({ seed, nodes: 3, syncMs: 1, programs: [page, workers], disturbance });
+  expect(calls.filter(({ startMs, endMs }) => endMs - startMs > 3000)).toEqual([]);
+});
 
 it('completes an import on a slow machine whose leader is killed', async () => {
   const disturbance = { kind: 'kill', atMs: 4000, ms: 2000 } as const;

@@ -1,4 +1,4 @@
-import { DEFAULT_DEADLINE_MS } from '../../../../src/client/options.ts';
+import { DEFAULT_DEADLINE_MS } from '../../../../../src/client/options.ts';
 import { type Call, type History, RECOVERY_MS } from './load-run.ts';
 import { loadOf, type Program, stepMsOf } from './scenario.ts';
 
