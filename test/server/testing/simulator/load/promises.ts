@@ -6,6 +6,7 @@ import { loadOf, type Program, stepMsOf } from './scenario.ts';
 
 /** Recovery and isolation hold for events that have this much time, and so many times the longest step. */
 const LEAST_TIME = { ms: 500, steps: 4 } as const;
+const SLOW_STEP_MS = 50;
 
 const PROMISES = {
   backoff: ({ storm }: History) => storm,
@@ -65,7 +66,10 @@ function isModest(program: Program, programs: readonly Program[]): boolean {
   if (program.target === 'shared' && ofType.some((one) => one !== program && one.target === 'shared'))
     return false;
   const load = ofType.reduce((sum, one) => sum + (callerOf(one) === callerOf(program) ? loadOf(one) : 0), 0);
-  return load < 1 / new Set(senders.map(typeOf)).size / new Set(ofType.map(callerOf)).size;
+  const share = 1 / new Set(senders.map(typeOf)).size / new Set(ofType.map(callerOf)).size;
+  // Slow actors have half of the time. Between two programs, that is an equal share anyway.
+  const hasSlowActors = senders.some((one) => one.target !== 'many' && stepMsOf(one) >= SLOW_STEP_MS);
+  return load < (hasSlowActors && senders.length > 2 ? share / 2 : share);
 }
 
 /** Returns a line for each promise that a run has broken. It begins with the name of the promise. */
