@@ -31,6 +31,7 @@ export class Lifetime {
   /** Infinite while a default deadline waits for its call to be sent. */
   #endMs: number;
   #renewsUntilMs: number | undefined;
+  #isExtended = false;
   #giveUp: (() => void) | null = null;
   /** Resolves when the attempt that was open at the end of the operation has ended, too. */
   #abandoned: Promise<void> | null = null;
@@ -101,7 +102,10 @@ export class Lifetime {
         const { leftMs } = this;
         return leftMs <= waitMs && !this.isOver ? after(leftMs, checkDeadline) : after(waitMs, checkSilence);
       };
-      const checkDeadline = () => (this.leftMs > TIMER_ERROR_MS ? checkSilence() : this.#end());
+      const checkDeadline = () =>
+        this.leftMs > TIMER_ERROR_MS || (exchange !== undefined && this.#extend())
+          ? checkSilence()
+          : this.#end();
       const checkSilence = () => {
         const heardAtMs = Math.max(startedAtMs, exchange?.heardAtMs() ?? startedAtMs);
         const restMs = Math.floor(heardAtMs + silenceMs - nowMs());
@@ -148,6 +152,14 @@ export class Lifetime {
   /** Starts a default deadline, unless it is running. */
   start(): void {
     if (!Number.isFinite(this.#endMs)) this.#endMs = nowMs() + this.deadlineMs;
+  }
+
+  /** Restarts a default deadline once for an open attempt, if its lane moves. A retry can wait behind later calls. */
+  #extend(): boolean {
+    if (this.#isExplicit || this.#isExtended || !this.ticket?.isLaneMoving) return false;
+    this.#isExtended = true;
+    this.#endMs = nowMs() + this.deadlineMs;
+    return true;
   }
 
   /** Stops a default deadline until it is started again, because the node has told the call to wait for its turn. */

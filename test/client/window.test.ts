@@ -214,13 +214,13 @@ it('gives a freed place of a key to its next call, while another one is still op
   expect([await tally(calls, 300), await tally(calls, 700)]).toEqual([{ served: 19 }, { served: 20 }]);
 });
 
-it('restarts a default deadline while earlier calls complete, but not for later ones', async () => {
+it('restarts a default deadline while earlier calls complete, but only once for later ones', async () => {
   const fetch = (url: unknown) =>
     sleep(Number(String(url).split('/').at(-1))).then(() => Response.json({ index: 1 }));
   const client = connect('http://node', { batch: false, timeoutMs: 30_000, fetch });
   const put = (ms: number) => outcomeOf(client.put(`${ms}`, 1));
-  expect(await tally([put(4000), put(8000)], 8100)).toEqual({ served: 2 });
-  expect(await tally([put(8000), put(4000)], 8100)).toEqual({ served: 1, unknown: 1 });
+  expect(await tally([4000, 8000, 12_000, 16_000].map(put), 16_100)).toEqual({ served: 4 });
+  expect(await tally([12_000, 8000, 4000].map(put), 10_100)).toEqual({ served: 2, unknown: 1 });
 });
 
 it('serves other actors beside a stuck one', async () => {

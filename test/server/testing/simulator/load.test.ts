@@ -66,6 +66,10 @@ it.each([1, 2, 3])('serves the events that wait at a node while it becomes the l
   expect(calls.filter(({ startMs, endMs }) => endMs - startMs > 3000)).toEqual([]);
 });
 
+it('completes a call whose retry after a pause waits behind later calls', async () => {
+  await check(drawScenario(248));
+});
+
 it('completes an import on a slow machine whose leader is killed', async () => {
   const disturbance = { kind: 'kill', atMs: 4000, ms: 2000 } as const;
   await check({ seed: 1, nodes: 3, syncMs: 200, programs: [webhooks(2, 5), job(300, 40)], disturbance });
