@@ -27,10 +27,14 @@ const PROMISES = {
     return calls.filter((call) => modest.includes(call.program) && !isDisturbed(call) && !isPrompt(call));
   },
 
-  completion: ({ calls }: History) =>
-    calls.filter(({ program, outcome }) => {
+  completion: (history: History) =>
+    history.calls.filter((call) => {
+      const { program, outcome } = call;
       const hasDefaults = program.via !== 'http' && program.limit === undefined;
-      return outcome === 'open' || (hasDefaults && !isSteady(program) && outcome !== 'served');
+      return (
+        outcome === 'open' ||
+        (hasDefaults && !isSteady(program) && outcome !== 'served' && !endsInOutage(call, history))
+      );
     }),
 
   honesty: ({ calls, applied }: History) =>
@@ -45,6 +49,16 @@ function isSteady({ calls }: Program): boolean {
 
 function isPrompt({ outcome, startMs, endMs }: Call): boolean {
   return outcome === 'served' && endMs - startMs <= DEFAULT_DEADLINE_MS;
+}
+
+/** Whether the five seconds before a call's end had a pause or a failover, and no served call of its program. */
+function endsInOutage({ program, endMs }: Call, { calls, scenario: { disturbance } }: History): boolean {
+  const fromMs = endMs - DEFAULT_DEADLINE_MS + 1;
+  if (disturbance.kind !== 'pause' && disturbance.kind !== 'kill') return false;
+  if (disturbance.atMs < fromMs || disturbance.atMs > endMs) return false;
+  const isServedMeanwhile = (one: Call) =>
+    one.outcome === 'served' && one.endMs > fromMs && one.endMs < endMs;
+  return !calls.some((one) => one.program === program && isServedMeanwhile(one));
 }
 
 function hasTime(program: Program, running: readonly Program[]): boolean {
