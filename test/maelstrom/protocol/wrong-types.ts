@@ -205,3 +205,10 @@ protocol({
     always('replies', (_, { history }) => history.some(({ reply }) => reply?.type === 'aquire_ok')),
   ],
 });
+
+// The name of a node may be computed.
+declare const names: string[];
+protocol({
+  roles: { voter: { node: voter }, judge: { node: voter } },
+  requests: names.map((name) => [name, { type: 'acquire' }] as const),
+});
