@@ -65,14 +65,16 @@ export function checkInRounds(protocol: ProtocolDefinition, options: RoundsOptio
   for (let next = waiting.shift(); next !== undefined; next = waiting.shift()) {
     const bounds = next;
     const beganMs = nowMs();
-    const shareMs = (startMs + timeMs - beganMs) / (waiting.length + 1);
-    const deadlineMs = Math.max(startMs + SHARE_IN_ORDER * timeMs, beganMs + shareMs);
-    const check = new ProtocolCheck(protocol, {
+    // While no timer has had to wait for the bound, a round with more timeouts would only repeat this one.
+    const listLater = (): RoundBounds[] =>
+      waiting.filter((one) => check.reactions.coverage.hasReachedTimeouts || one.crashes !== bounds.crashes);
+    const check: ProtocolCheck = new ProtocolCheck(protocol, {
       ...bounds,
       ...(consistencyModels && { consistencyModels }),
       onProgress(progress) {
         options.onProgress?.(bounds, progress);
-        return nowMs() >= deadlineMs;
+        const shareMs = (startMs + timeMs - beganMs) / (listLater().length + 1);
+        return nowMs() >= Math.max(startMs + SHARE_IN_ORDER * timeMs, beganMs + shareMs);
       },
     });
     const conclusion = check.run();
@@ -83,6 +85,7 @@ export function checkInRounds(protocol: ProtocolDefinition, options: RoundsOptio
     for (const name of check.met) met.add(name);
     if (conclusion.type === 'cut off') {
       unfinished.push(bounds);
+      waiting = listLater();
       if (ended.length === 0) firstCutOff ??= round;
       if (conclusion.reason === MEMORY_IS_FULL) break;
     } else {

@@ -99,6 +99,15 @@ describe('the rounds', () => {
     expect({ names, exitCode }).toEqual({ names: ['0/0', '1/0', '0/1'], exitCode: 1 });
   });
 
+  it('do not begin the same search again after one that has met no timer and has not ended', () => {
+    const requests = Array(24).fill(['n1', { type: 'go' }]);
+    const wide = define(
+      { context: { ticks: 0 }, on: { go: { actions: increase } } },
+      { properties: ANYTHING, requests },
+    );
+    expect(runRounds(wide, () => true)).toMatchObject({ names: ['0/0', '0/1'], nowMs: TIME_MS });
+  });
+
   it('give the verdict UNKNOWN if none of them ends', () => {
     const requests = Array(24).fill(['n1', { type: 'go' }]);
     const wide = define(
