@@ -19,9 +19,10 @@ const SHOWN = 4;
 /**
  * Checks an eventually consistent counter, as Maelstrom does. Each `final_read` must return the sum of all acknowledged
  * `add`s and any of those with an unknown outcome (`wrong-count`). Other reads may return anything.
+ * @param mustAgree whether all final reads must also return the same value (`diverged`), which Maelstrom does not require
  * @throws HistoryError when the events are not a valid history, or a value is not an integer
  */
-export function checkCounter(events: readonly HistoryEvent[]): CounterResult {
+export function checkCounter(events: readonly HistoryEvent[], { mustAgree = false } = {}): CounterResult {
   const all = operations(events, false);
   const those = (f: string, outcome: string) => all.filter((one) => one.f === f && one.outcome === outcome);
   const sum = those('add', 'ok').reduce((total, { invocation }) => total + integerOf(invocation), 0);
@@ -40,6 +41,12 @@ export function checkCounter(events: readonly HistoryEvent[]): CounterResult {
       ...contradiction(title, finals.slice(0, SHOWN).map(shown), shown(read)),
       culprits,
     }));
+  }
+  const other = finals.find((read) => countOf(read) !== countOf(finals[0]!));
+  if (mustAgree && culprits.length === 0 && other !== undefined) {
+    const ends = [finals[0]!, other].map((read) => `${countOf(read)} on ${nodeOf(read)}`);
+    const title = `The counter ends at ${ends.join(', but at ')}`;
+    problems.add('diverged', () => contradiction(title, [shown(finals[0]!)], shown(other)));
   }
   return { ...problems.result(finals.length > 0), sum, acceptable, finalReads: finals.map(countOf) };
 }

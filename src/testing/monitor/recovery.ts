@@ -315,11 +315,11 @@ export class Recovery {
 function findViolation(
   run: RecoveringRun,
   history = run.clients.recorder.events,
-  away = run.stopped,
+  outage?: readonly string[],
 ): Headline | undefined {
   const { workload, settings } = run;
-  const context = { isCancelled: () => false, circumstances: {}, settings };
+  const context = { isCancelled: () => false, circumstances: {}, settings, mustAgree: outage !== undefined };
   return workload
-    .check(excuseStopped(workload, history, away), context)
+    .check(excuseStopped(workload, history, outage ?? run.stopped), context)
     .headlines.find(({ kind }) => kind === 'bad');
 }

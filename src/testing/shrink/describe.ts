@@ -6,6 +6,7 @@ import { formatMs, formatSeconds } from '../../util/format.ts';
 import { FAULTS_END, foldRepeats, hide, type Row } from '../steps/print.ts';
 import {
   createStep,
+  describeAmnesia,
   describeInFlight,
   describeMessage,
   describeNode,
@@ -25,7 +26,7 @@ export type RunDescription = {
   readonly rows: readonly Row[];
   /** The last state of each node. */
   readonly states: readonly string[];
-  /** The traps of XState that the run has met. */
+  /** The traps of XState that the run has met, and a default assumption that it relies on. */
   readonly notes: readonly string[];
 };
 
@@ -73,10 +74,15 @@ export function describeRun(run: RecordedRun, untilMs: number): RunDescription {
     if (rows.length > 0 && hadFaults) rows.push({ timeMs, text: FAULTS_END });
     rows.push(...[...listOutages(run, timeMs, untilMs), ...recovery].sort((a, b) => a.timeMs! - b.timeMs!));
   }
+  const crashed = underFaults.flatMap(({ type, actor }) => (type === 'crash' ? actor : []));
   return {
     rows,
     states: describer.describeEnd(healed >= 0 && !Number.isFinite(untilMs)),
-    notes: [...new Set(describer.unhandled), ...listMissingReenters(describer.effects)],
+    notes: [
+      ...new Set(describer.unhandled),
+      ...listMissingReenters(describer.effects),
+      ...describeAmnesia(run.protocol.roles, run.cluster.names, crashed),
+    ],
   };
 }
 

@@ -51,7 +51,7 @@ function counter(name: string, about: string, leastDelta: number, mix: Mix): Pro
       return toUpdateOperations(request, 'add', 'delta');
     },
     check(history, context) {
-      const result = checkCounter(history);
+      const result = checkCounter(history, context);
       const ends = [...new Set(result.finalReads)].join(', ');
       const text = `the nodes end at ${ends}; the acknowledged adds sum to ${result.sum}`;
       const isExact = ends === String(result.sum);

@@ -217,6 +217,8 @@ export type CheckContext = {
   readonly isStrict?: boolean;
   /** The final calls are still to come, so a rule about what never happens does not apply yet. */
   readonly isUnfinished?: boolean;
+  /** Tolerated nodes are away, so the others must also agree on the updates whose outcome is unknown. */
+  readonly mustAgree?: boolean;
   /** For `lin-kv`: the value of each register before its first operation. */
   readonly initialValue?: Json | undefined;
 };

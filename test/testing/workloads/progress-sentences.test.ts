@@ -54,6 +54,22 @@ describe.each<Command>(['check', 'sim'])('%s', (command) => {
     expect(await judge('gossip({ relays: true, tolerates: 1 })', loss)).toMatchObject(ending(0));
   });
 
+  it('requires that of a counter, too, although each of its values is possible', async () => {
+    const loss = '--nemesis loss:0.5 --test-count 8';
+    const counter = (relays: boolean) => `gossip({ relays: ${relays}, tolerates: 1, isCounter: true })`;
+    expect(await judge(counter(false), loss)).toMatchObject(ending(1, 'diverged'));
+    expect(await judge(counter(true), loss)).toMatchObject(ending(0));
+  });
+
+  it('names the assumption behind the crash of a node without durable fields', async () => {
+    const kills = '--nemesis kill@0.3,loss:0.5';
+    const forgetful = await judge('gossip({ relays: true, failures: undefined })', kills);
+    expect(forgetful).toMatchObject(ending(1, "declare failures: 'none'"));
+    const durable = await judge("gossip({ relays: true, failures: undefined, durable: ['own'] })", kills);
+    expect(durable).toMatchObject(ending(1, 'crashes'));
+    expect(durable.text).not.toContain('declare failures');
+  });
+
   it('gives the advice on busy nodes only if the request was ignored', async () => {
     expect(await judge("server('ignores')")).toMatchObject(ending(1, 'A busy node must keep the request'));
     const kept = await judge("server('keeps')");

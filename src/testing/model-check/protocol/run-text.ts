@@ -14,6 +14,7 @@ import {
 } from '../../steps/print.ts';
 import {
   createStep,
+  describeAmnesia,
   describeInFlight,
   describeMessage,
   describeNode,
@@ -89,11 +90,16 @@ export function formatRun(
   const hasIgnored = reactions.some(
     (one) => one.input.type === 'message' && one.input.src === miss?.waitingClient && isIgnored(one),
   );
+  const { protocol, nodes } = model.reactions.cluster;
+  const crashed = history.flatMap(({ cause, before }) =>
+    cause.type === 'crash' ? nodes[before.process]! : [],
+  );
   const notes = [
     hasIgnored && miss?.ifIgnored ? `${explanation} ${miss.ifIgnored}.` : (explanation ?? ''),
     ...unhandled,
     ...listMissingReenters(reactions.map((one) => ({ ...one, after: one.after.snapshots }))),
     ...listDroppedActions(() => recordTrace(model, found, null, () => true)).map(fitSentence),
+    ...describeAmnesia(protocol.roles, nodes, crashed, stages.length === 0).map(fitSentence),
     lacksRetry && undelivered.some((one) => model.mayLose(one)) ? LOSS_HINT : '',
   ];
   return [

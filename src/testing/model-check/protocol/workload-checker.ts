@@ -26,6 +26,7 @@ import {
 import {
   type Anomaly,
   type Call,
+  type CheckContext,
   type Clients,
   hasFinalReads,
   type ProtocolWorkload,
@@ -172,13 +173,13 @@ export class WorkloadChecker {
     if (failure !== null) return { property: run.error ?? this.workload.rule, miss: failure };
     if (run.hasJoinedPassed || run.hasLeft) return null;
     const settled = run.summarize();
-    const violation = this.findViolation(run.history) ?? this.#makeFinalCalls(run);
+    const violation = this.findViolation(run.history) ?? this.#makeFinalCalls(run, outage.length > 0);
     if (run.hasLeft) return null;
     if (run.error !== null) return { property: run.error, miss: run.summarize() };
     return violation && { ...violation, miss: settled };
   }
 
-  #makeFinalCalls(run: FaultFreeRun): RunViolation | null {
+  #makeFinalCalls(run: FaultFreeRun, mustAgree: boolean): RunViolation | null {
     const { protocol } = this.#cluster;
     const calls = [...run.history.calls];
     const clients = this.createClients();
@@ -232,8 +233,8 @@ export class WorkloadChecker {
     }
     if (run.hasLeft) return null;
     this.hasReadFinally = true;
-    return memoize(this.#finalVerdicts, JSON.stringify([calls, run.down]), () =>
-      this.#check(excuseStopped(this.workload, recorder.events, run.down), calls, { isUnfinished: false }),
+    return memoize(this.#finalVerdicts, JSON.stringify([calls, run.down, mustAgree]), () =>
+      this.#check(excuseStopped(this.workload, recorder.events, run.down), calls, { mustAgree }),
     );
   }
 
@@ -276,14 +277,14 @@ export class WorkloadChecker {
   #check(
     events: readonly HistoryEvent[],
     calls: readonly ClientCall[],
-    { isUnfinished }: { readonly isUnfinished: boolean },
+    stage: Pick<CheckContext, 'isUnfinished' | 'mustAgree'>,
   ): RunViolation | null {
     const { name, rule: property } = this.workload;
     try {
       const { valid, anomalies } = this.workload.check(events, {
         isCancelled: () => false,
         circumstances: {},
-        isUnfinished,
+        ...stage,
       });
       this.hasJudged ||= events.some(hasDefiniteResult);
       this.isExercised ||= valid === true && hasEvidence(name, events);

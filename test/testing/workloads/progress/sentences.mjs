@@ -131,9 +131,13 @@ export function gracePeriod({ ends }) {
   });
 }
 
-/** A set in which a node gossips all elements if it `relays`, and otherwise only those of its own clients. */
-export function gossip({ relays, tolerates }) {
+/**
+ * A set in which a node gossips all elements if it `relays`, and otherwise only those of its own clients.
+ * @param isCounter makes it a counter, whose elements are its adds
+ */
+export function gossip({ relays, isCounter = false, ...options }) {
   const union = (one, other) => [...new Set([...one, ...other])].sort();
+  const sum = (adds) => adds.reduce((total, add) => total + Number(add.split(' ')[2]), 0);
   const spread = handle(({ context, send }) =>
     send(context.peers, { type: 'gossip', elements: relays ? context.all : context.own }),
   );
@@ -141,19 +145,31 @@ export function gossip({ relays, tolerates }) {
     context: ({ input }) => ({ peers: peersOf(input), own: [], all: [] }),
     on: {
       add: {
-        actions: handle(({ context, event: { element }, reply }) => {
+        actions: handle(({ context, event, reply }) => {
+          const element = isCounter ? `${event.src} ${event.msg_id} ${event.delta}` : event.element;
           reply({ type: 'add_ok' });
           return { own: union(context.own, [element]), all: union(context.all, [element]) };
         }),
       },
-      read: { actions: reply(({ context }) => ({ type: 'read_ok', value: context.all })) },
+      read: {
+        actions: reply(({ context }) => ({
+          type: 'read_ok',
+          value: isCounter ? sum(context.all) : context.all,
+        })),
+      },
       gossip: { actions: handle(({ context, event }) => ({ all: union(context.all, event.elements) })) },
     },
     initial: 'up',
     states: { up: { after: { 500: { target: 'up', reenter: true, actions: spread } } } },
   });
-  const requests = [['n1', { type: 'add', element: 1 }]];
-  return protocol({ node, workload: 'g-set', failures: 'none', tolerates, requests });
+  const requests = [['n1', { type: 'add', [isCounter ? 'delta' : 'element']: 1 }]];
+  return protocol({
+    node,
+    workload: isCounter ? 'g-counter' : 'g-set',
+    failures: 'none',
+    requests,
+    ...options,
+  });
 }
 
 /** A last-writer-wins store that does not replicate. */
