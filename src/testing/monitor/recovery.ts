@@ -102,7 +102,11 @@ export class Recovery {
 
   /** The servers that are down or cut off for good. */
   get away(): string[] {
-    return this.#run.servers.filter((name) => this.#away.includes(name));
+    return this.#run.servers.filter((name) => this.isAway(name));
+  }
+
+  isAway(node: string): boolean {
+    return this.#away.includes(node);
   }
 
   /** Call it for each client chart that starts. */

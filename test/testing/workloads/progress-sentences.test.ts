@@ -87,6 +87,11 @@ it.each(['loss:0.3', 'client-loss:0.3'])('--nemesis %s excuses a missing reply',
   expect(await run('sim', 'hedging({ forgets: true })', options)).toMatchObject(ending(0));
 });
 
+it('a node that an outage pauses right after its restart owes no topology_ok', async () => {
+  const options = '--seed 18 --time-limit 2 --nemesis kill@1';
+  expect(await run('sim', 'broadcast()', options)).toMatchObject(ending(0));
+});
+
 describe.each(soakOnly('test' as const))('%s', (command) => {
   const options = '--time-limit 2 --rate 20 --settle-time 1 --recovery-timeout 3';
 

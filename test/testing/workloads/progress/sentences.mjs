@@ -172,6 +172,30 @@ export function gossip({ relays, isCounter = false, ...options }) {
   });
 }
 
+/** A correct broadcast, whose nodes get a `topology` after each restart. */
+export function broadcast() {
+  const learn = (context, messages) => ({ messages: [...new Set([...context.messages, ...messages])] });
+  const spread = handle(({ context: { peers, messages }, send }) =>
+    send(peers, { type: 'gossip', messages }),
+  );
+  const node = createMachine({
+    context: ({ input }) => ({ peers: peersOf(input), messages: [], ...input.stored }),
+    on: {
+      broadcast: {
+        actions: [
+          assign(({ context, event }) => learn(context, [event.message])),
+          reply({ type: 'broadcast_ok' }),
+        ],
+      },
+      read: { actions: reply(({ context }) => ({ type: 'read_ok', messages: context.messages })) },
+      gossip: { actions: assign(({ context, event }) => learn(context, event.messages)) },
+    },
+    initial: 'up',
+    states: { up: { after: { 500: { target: 'up', reenter: true, actions: spread } } } },
+  });
+  return protocol({ node, workload: 'broadcast', durable: ['messages'], tolerates: 2 });
+}
+
 /** A last-writer-wins store that does not replicate. */
 export function lonelyStore({ hasGoal }) {
   const write = handle(({ context, event: { key, value }, reply }) => {
