@@ -38,6 +38,8 @@ export type Fault<P extends ParameterValue = ParameterValue> = {
     readonly share: number;
     /** One of these is appended to the name, as on the command line: `:leader@0.2`. */
     readonly as: readonly string[];
+    /** The name of another fault that these seeds always have, too. */
+    readonly with?: string;
   };
   /** The conflict store has no leader, log or members, so some faults do not apply to it. */
   readonly needsLog?: true;

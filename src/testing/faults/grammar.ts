@@ -216,8 +216,8 @@ export function hasCrashes(injections: readonly Injection[]): boolean {
   return someFault(injections, ({ stops }) => stops === 'down');
 }
 
-/** The share of its other faults that a seed keeps beside one that needs elections to succeed. */
-const SHARE_BESIDE_ELECTIONS = 0.25;
+/** The share of its other faults that a seed keeps beside one that needs elections or snapshots to succeed. */
+const SHARE_BESIDE_DEMANDING = 0.25;
 
 /**
  * The faults that a seed selects. Most runs lack most faults, because many bugs appear only while one fault is frequent
@@ -232,8 +232,10 @@ export function drawInjections(seed: number, faults: readonly Fault[]): readonly
     const text = `${fault.name}${own.pick(as)}`;
     return isPresent && faults.includes(fault) ? [{ fault, text }] : [];
   });
-  const share = drawn.some(({ fault }) => fault.needsElections) ? SHARE_BESIDE_ELECTIONS : 1;
-  return drawn
-    .filter(({ fault }) => fault.needsElections || prng.chance(share))
-    .map(({ text }) => readInjection(text));
+  const needsCalm = ({ fault }: { readonly fault: Fault }) => fault.needsElections ?? fault.needsSnapshots;
+  const share = drawn.some(needsCalm) ? SHARE_BESIDE_DEMANDING : 1;
+  const kept = drawn.filter((one) => needsCalm(one) || prng.chance(share));
+  const companions = kept.flatMap(({ fault }) => fault.drawn.with ?? []);
+  const others = kept.filter(({ fault }) => !companions.includes(fault.name)).map(({ text }) => text);
+  return [...others, ...companions].map((text) => readInjection(text));
 }

@@ -22,7 +22,7 @@ const MOMENTS: readonly Moment[] = [
     chance: 0.05,
     isAt: ({ raft }) => Object.values(raft?.context.progress ?? {}).some(({ snapshot }) => snapshot !== null),
   },
-  { text: 'at a random moment', chance: 0.0007, isAt: () => true },
+  { text: 'at a random moment', chance: 0.001, isAt: () => true },
 ];
 
 /**

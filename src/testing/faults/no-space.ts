@@ -17,7 +17,7 @@ export const noSpace: Fault<null> = {
   needsSmallMessages: true,
   needsSnapshots: true,
   perSecond: 0.6,
-  drawn: { share: 0.1, as: ['@0.6', '@2'] },
+  drawn: { share: 0.1, as: ['@2'], with: 'kill-minority' },
   inject(cluster) {
     const node = cluster.draw();
     // The other nodes must go on committing, or this one would need no snapshot.
