@@ -41,11 +41,11 @@ export class DueQueue<T> {
     return this.#heap.pop()?.item;
   }
 
-  /** Removes all items but these. Items with the same due time may change their order. */
+  /** Removes all items but these. */
   retain(isKept: (item: T, dueMs: number) => boolean): void {
     const { data } = this.#heap;
     this.clear();
-    for (const due of data) if (isKept(due.item, due.dueMs)) this.add(due.dueMs, due.item);
+    for (const due of data) if (isKept(due.item, due.dueMs)) this.#heap.push(due);
   }
 
   clear(): void {

@@ -51,3 +51,16 @@ it('keys stay within their limits, leave no slot unused, and wait for at most on
   );
   fc.assert(property, { numRuns: 100 * MORE });
 });
+
+it('items that began to wait at the same time start in their order, also after cancellations', () => {
+  const property = fc.property(fc.array(fc.boolean(), { maxLength: 60, size: 'max' }), (cancellations) => {
+    const source: Source = { name: 'a', isPromise: true };
+    const slots = new Slots<SlotRequest & { id: number }>(1000, () => Infinity);
+    const items = cancellations.map((_, id) => ({ source, id }));
+    for (const item of items) slots.enqueue(item, 0);
+    for (const item of items) if (cancellations[item.id]) slots.remove(item);
+    const kept = items.filter(({ id }) => !cancellations[id]);
+    expect(kept.map(() => slots.next(() => true))).toEqual(kept);
+  });
+  fc.assert(property, { numRuns: 100 * MORE });
+});
