@@ -29,7 +29,7 @@ import { ENVELOPE_BYTES, failure, withConditions } from '../http/route-helpers.t
 import { HttpError, malformed, unavailable } from '../util/http-error.ts';
 import { hashPayload } from '../wire/idempotency.ts';
 import { type ActorOperation, isPlainKey } from '../wire/operations.ts';
-import { keepCallOrder } from './call-order.ts';
+import { Turn } from './call-order.ts';
 import { awaitPlace } from './direct-calls.ts';
 
 /**
@@ -56,12 +56,25 @@ type UnparsedImport = { readonly type: 'import'; readonly body: ValueText };
  * @returns the log index of the write, the JSON response body, and a signed cursor if an `authorize` hook applies
  * @throws HttpError if the request is malformed or rejected, or if its outcome is unknown
  */
-export async function callActor(
+export function callActor(
   caller: Caller,
   given: ActorCall,
   body: ValueText | null = null,
   ticket?: Ticket,
 ): Promise<{ index: number; body: string; cursor?: string | undefined }> {
+  if (caller.headers !== null || caller.actors.types.get(given.actor)?.schemas == null)
+    return runCall(caller, given, body, ticket);
+  const turn = new Turn();
+  return runCall(caller, given, body, ticket, turn).finally(() => turn.end());
+}
+
+async function runCall(
+  caller: Caller,
+  given: ActorCall,
+  body: ValueText | null,
+  ticket?: Ticket,
+  turn?: Turn,
+): ReturnType<typeof callActor> {
   const { actors, ask } = caller;
   if (given.type === 'discard' && actors.types.get(given.actor) === undefined)
     return discardOrphans(caller, given);
@@ -78,13 +91,13 @@ export async function callActor(
   const creation = findCreation(actors, given, body);
   const length = ((sent?.text ?? state)?.length ?? 0) + (creation?.sent.text.length ?? 0);
   const submitInOrder = ticket && (await awaitPlace(ticket, length));
+  turn?.take(actors.executor, nameOf(given.actor, given.id));
   const validate = () =>
     Promise.all([
       validateOrRefuse(caller, type, given, sent),
       creation && validateOrRefuse(caller, type, creation.call, creation.sent),
     ]);
-  const [parsed = null, parsedInput = null] =
-    type.schemas === null ? [] : await keepCallOrder(caller, given, validate());
+  const [parsed = null, parsedInput = null] = type.schemas === null ? [] : await validate();
   let call = given;
   if (ask !== null) await ask(buildQuestion(call, preferParsed(parsed, sent)));
   if (ask !== null && creation !== null)
@@ -103,7 +116,7 @@ export async function callActor(
     call = { ...call, idempotencyKey: key };
   }
   if (input === null && parsed?.implicitIssues !== undefined)
-    await refuseImplicitInput(actors, call, parsed.implicitIssues);
+    await refuseImplicitInput(actors, call, parsed.implicitIssues, turn);
   const payload = packed?.state ?? text;
   const op = buildOperation(call, field, payload);
   if (input !== null) Object.assign(op, { input: input.text });
@@ -112,7 +125,9 @@ export async function callActor(
     Object.assign(op, { payloadHash: packed?.payloadHash ?? hashPayloads(encoded ?? '', input?.encoded) });
   const read = new Permission(caller, 'read', type, call.id);
   const attempt = () => submit(caller, op, (payload?.length ?? 0) + (input?.text.length ?? 0));
+  if (turn?.earlier !== undefined) await turn.earlier.submitted;
   const response = submitInOrder === undefined ? attempt() : submitInOrder(attempt);
+  turn?.pass();
   const { outcome, index } = await response.catch(async (error) => {
     throw await showRefusal(read, error);
   });
@@ -410,8 +425,11 @@ async function refuseImplicitInput(
   actors: ActorService,
   { actor, id }: ActorCall,
   issues: readonly Issue[],
+  turn: Turn | undefined,
 ): Promise<void> {
-  if ((await readOrFail(actors, actor, id, null)).view !== null) return;
+  const exists = async () => (await readOrFail(actors, actor, id, null)).view !== null;
+  // An earlier call may still create the actor.
+  if ((await exists()) || (await turn?.earlier?.ended.then(exists))) return;
   throw buildInvalid(
     issues,
     'input',

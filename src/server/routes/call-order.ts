@@ -1,26 +1,38 @@
 import type { Executor } from '../actors/executor/executor.ts';
-import { nameOf } from '../actors/model/record.ts';
-import type { Caller } from '../http/disclosure.ts';
 
-/** For each node, the latest unfinished validation of the application's own calls to each actor. */
-const latestByNode = new WeakMap<Executor, Map<string, Promise<unknown>>>();
+/** When a call and all earlier ones for its actor have been submitted or refused, and when they have ended. */
+type Progress = { readonly submitted: Promise<void>; readonly ended: Promise<void> };
+
+/** For each node, the latest unfinished call to each actor. */
+const latestByNode = new WeakMap<Executor, Map<string, Progress>>();
 
 /**
- * Ends a validation of the application's own call only after its earlier ones for that actor. Schemas take different
- * times, so an event could otherwise overtake the call that creates its actor. HTTP requests have no order.
+ * The place of one of the application's own calls among those for its actor. The checks of schemas take different
+ * times, so a call could otherwise overtake an earlier one. HTTP requests have no order.
  */
-export function keepCallOrder<T>(
-  { actors, headers }: Caller,
-  { actor, id }: { readonly actor: string; readonly id: string },
-  validation: Promise<T>,
-): Promise<T> {
-  if (headers !== null) return validation;
-  const latest = latestByNode.get(actors.executor) ?? new Map<string, Promise<unknown>>();
-  const name = nameOf(actor, id);
-  const ordered = Promise.allSettled([latest.get(name), validation]).then(() => {
-    if (latest.get(name) === ordered) latest.delete(name);
-    return validation;
-  });
-  latestByNode.set(actors.executor, latest.set(name, ordered));
-  return ordered;
+export class Turn {
+  /** The progress of the earlier calls, if any had not ended when this one took its place. */
+  earlier: Progress | undefined;
+  /** Lets the next call be submitted. */
+  pass = (): void => {};
+  #finish = (): void => {};
+
+  /** Takes the place behind the unfinished calls for the actor `name`. */
+  take(executor: Executor, name: string): void {
+    const latest = latestByNode.get(executor) ?? new Map<string, Progress>();
+    this.earlier = latest.get(name);
+    const submitted = new Promise<void>((resolve) => (this.pass = resolve));
+    const ended = new Promise<void>((resolve) => (this.#finish = resolve));
+    const progress = {
+      submitted: this.earlier?.submitted.then(() => submitted) ?? submitted,
+      ended: this.earlier?.ended.then(() => ended) ?? ended,
+    };
+    latestByNode.set(executor, latest.set(name, progress));
+    void progress.ended.then(() => latest.get(name) === progress && latest.delete(name));
+  }
+
+  end(): void {
+    this.pass();
+    this.#finish();
+  }
 }

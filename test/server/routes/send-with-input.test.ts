@@ -158,3 +158,24 @@ it("an embedded node takes the input, too, and keeps the order of an actor's cal
   });
   await node.stop();
 });
+
+it('embedded calls keep their order if only an input can create the actor', async () => {
+  if (onPostgres()) return;
+  const node = await startTestNode({ actors: { checked } });
+  // In the first round, the actor is missing. Only the events without an input check that it exists.
+  for (const before of [0, 4]) {
+    const sent = [EUR, undefined, EUR, undefined].map((input) => node.send('checked', 'a', ADD, { input }));
+    expect((await Promise.all(sent)).map(({ context }) => context.items - before)).toEqual([1, 2, 3, 4]);
+  }
+  const afterRefusal = await Promise.allSettled([
+    node.send('checked', 'b', { type: 'PAY' }, { input: EUR }),
+    node.send('checked', 'b', ADD),
+    node.send('checked', 'b', ADD, { input: EUR }),
+  ]);
+  expect(afterRefusal).toMatchObject([
+    { reason: { status: 409 } },
+    { reason: { status: 400 } },
+    { value: { context: { items: 1 } } },
+  ]);
+  await node.stop();
+});
