@@ -62,7 +62,7 @@ type JsonObject = { readonly [name: string]: Json };
  * user's (findings/node-json-parse-confuses-escaped-names.sh). This function works around that.
  * @throws SyntaxError
  */
-export function fromJson(text: string): ReturnType<typeof JSON.parse> {
+export function fromJson(text: string): unknown {
   const value = JSON.parse(text);
   return CONFUSES_NAMES && hasEscapedName(text) ? parseWithAliases(text) : value;
 }
@@ -151,7 +151,7 @@ function parseWithAliases(text: string): unknown {
 /** The value of a JSON text; undefined if the text is not JSON. */
 export function parseJson(text: string): Json | undefined {
   try {
-    return fromJson(text);
+    return fromJson(text) as Json;
   } catch {
     return undefined;
   }

@@ -161,7 +161,7 @@ function ownSpecifier(root: string, directory: string): string {
   const project = join(root.slice(0, index), 'package.json');
   const { dependencies, devDependencies } = fromJson(
     existsSync(project) ? readFileSync(project, 'utf8') : '{}',
-  );
+  ) as { readonly [list in 'dependencies' | 'devDependencies']?: { readonly actorum?: string } };
   const given: string = dependencies?.actorum ?? devDependencies?.actorum ?? `^${packageVersion()}`;
   return given.startsWith('file:') ? local(resolve(dirname(project), given.slice('file:'.length))) : given;
 }

@@ -231,7 +231,7 @@ class SharedStream {
       }
       if (!('status' in line)) {
         const text = expandSnapshot(texts[line.actor] ?? '', sent);
-        const snapshot = fromJson(text);
+        const snapshot = fromJson(text) as Json & { readonly index: number };
         texts[line.actor] = text;
         watcher.base = undefined;
         watcher.since = line.cursor ?? snapshot.index;

@@ -56,6 +56,6 @@ function escapeCharacter(character: string): string {
 }
 
 function asText(line: string): string {
-  const { level, text } = fromJson(line);
+  const { level, text } = fromJson(line) as { readonly level: string; readonly text: string };
   return `actorum ${level}: ${text.replace(UNPRINTABLE, escapeCharacter)}\n`;
 }

@@ -4,7 +4,7 @@ import type { EventFromLogic, InputFrom } from 'xstate';
 import { fromJson } from '../../machines/json.ts';
 import { conditions, createChecker, fields, settings } from '../client/argument-checks.ts';
 import { COUNT, CREATION, EVENT, IDEMPOTENCY_KEY, NAME, STATE } from '../client/signatures.ts';
-import { ActorSnapshot } from '../client/snapshots.ts';
+import { ActorSnapshot, type SentSnapshot } from '../client/snapshots.ts';
 import type { CallWindow } from '../client/window.ts';
 import type { CreateArguments, MachineOf, Machines } from '../client/wire/machine-types.ts';
 import { buildCreateBody } from '../client/wire/machine-types.ts';
@@ -296,5 +296,5 @@ async function call(
       ticket?.end();
     }
   });
-  return new ActorSnapshot(fromJson(body));
+  return new ActorSnapshot(fromJson(body) as SentSnapshot);
 }

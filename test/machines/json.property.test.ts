@@ -150,7 +150,7 @@ describe('fromJson', () => {
   });
 
   it('treats repeated names, deep values and errors as JSON.parse does', () => {
-    expect(Object.entries(fromJson(String.raw`{"a":1,"b":2,"\u0061":3}`))).toEqual([
+    expect(Object.entries(fromJson(String.raw`{"a":1,"b":2,"\u0061":3}`) as Record<string, number>)).toEqual([
       ['a', 3],
       ['b', 2],
     ]);

@@ -24,6 +24,6 @@ export function deriveBase({ context = null }: { readonly context?: unknown }): 
 /** Returns the text of a snapshot, given the previous one and what the stream has sent: a delta or the whole text. */
 export function expandSnapshot(previous: string, sent: string): string {
   if (!sent.startsWith('[')) return sent;
-  const pieces: readonly (string | readonly [from: number, to: number])[] = fromJson(sent);
+  const pieces = fromJson(sent) as readonly (string | readonly [from: number, to: number])[];
   return pieces.map((piece) => (typeof piece === 'string' ? piece : previous.slice(...piece))).join('');
 }

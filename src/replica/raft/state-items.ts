@@ -380,7 +380,7 @@ export class StateItems {
   #parse(name: string, text: string): Json {
     const parsed = this.#parsed.get(name);
     if (parsed?.text === text) return parsed.value;
-    const value = fromJson(text);
+    const value = fromJson(text) as Json;
     if (this.#parsed.size >= PARSED.items) this.#parsed = new TransientMap();
     if (text.length <= PARSED.length) this.#parsed.set(name, { text, value });
     return value;

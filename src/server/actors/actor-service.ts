@@ -1,5 +1,5 @@
 import type { Observable } from 'rxjs';
-import { fromJson, type JsonText } from '../../../machines/json.ts';
+import { fromJson, type Json, type JsonText } from '../../../machines/json.ts';
 import type {
   CountGroup,
   FilterName,
@@ -156,7 +156,7 @@ export function describeSummary(
   sinceMs: number,
 ): StateSummary {
   return {
-    value: fromJson(value),
+    value: fromJson(value) as Json,
     status,
     version: version || null,
     since: sinceMs || null,
@@ -167,7 +167,7 @@ export function describeSummary(
 type SummaryFilter = Exclude<FilterName, 'olderThan'>;
 
 const FILTER_MATCHERS: Record<SummaryFilter, (summary: ActorSummary, text: string) => boolean> = {
-  state: ({ value }, text) => isActiveIn(fromJson(value), text.split('.')),
+  state: ({ value }, text) => isActiveIn(fromJson(value) as Json, text.split('.')),
   status: ({ status }, text) => status === text,
   version: ({ version }, text) => version === text,
   retrying: ({ isRetrying }) => isRetrying,

@@ -15,6 +15,7 @@ import { UsageError, unwritable } from '../../util/usage.ts';
 import { isFields } from '../../wire/values.ts';
 import { type BackupContent, BackupReader } from '../routes/backup-file.ts';
 import { TransferSize } from '../util/transfer-size.ts';
+import type { BackupRecord } from '../wire/backup.ts';
 
 /** A cluster aborts a restore whose next part does not arrive within ten seconds. */
 const PART_MS = 700;
@@ -168,7 +169,7 @@ export async function restoreCommand(args: readonly string[]): Promise<number> {
         version: content.version,
         part: parts,
         records: records
-          .map((one) => fromJson(one))
+          .map((one) => fromJson(one) as BackupRecord)
           .filter((one) => !(given.withoutKeys && ('key' in one || 'lease' in one))),
       });
       parts += 1;
@@ -208,7 +209,7 @@ async function restoreToEtcd(
     aftermath = 'etcd may hold a part of the backup, so start again with new data directories';
     const { sha256 } = await readParts(
       file,
-      (records) => restore.load(records.map((one) => fromJson(one))),
+      (records) => restore.load(records.map((one) => fromJson(one) as BackupRecord)),
       (share) => progress.show(() => `restored ${share}`),
     );
     if (sha256 !== content.sha256) throw new Error(`${file} changed during the restore`);

@@ -64,10 +64,10 @@ export async function request<T>(path: string, options: Options = {}): Promise<T
   setClock(response.headers.get('date'));
   if (path === 'charts')
     codeProblem.next(decodeURIComponent(response.headers.get('actorum-problem') ?? '') || null);
-  const body = await response
+  const body = (await response
     .text()
     .then(fromJson)
-    .catch(() => null);
+    .catch(() => null)) as (T & { readonly text?: unknown }) | null;
   if (response.ok && body !== null) return body;
   throw new Refused(
     response.status,

@@ -1,5 +1,11 @@
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
-import { type DescMethod, type Message, toBinary, fromJson as toMessage } from '@bufbuild/protobuf';
+import {
+  type DescMethod,
+  type JsonValue,
+  type Message,
+  toBinary,
+  fromJson as toMessage,
+} from '@bufbuild/protobuf';
 import { status } from '@grpc/grpc-js';
 import { fromJson } from '../../../machines/json.ts';
 import { isCrossSiteLoad } from '../http/access.ts';
@@ -192,7 +198,10 @@ function decode({ requestBytes }: Calls, { input }: DescMethod, text: string): M
   const exact = text.replace(/:\s*(-?\d{16,19})(?=\s*[,}])/g, ':"$1"');
   let message: Message;
   try {
-    message = toMessage(input, fromJson(exact), { ignoreUnknownFields: true, recursionLimit: MAX_DEPTH });
+    message = toMessage(input, fromJson(exact) as JsonValue, {
+      ignoreUnknownFields: true,
+      recursionLimit: MAX_DEPTH,
+    });
   } catch (error) {
     throw new RpcError(status.INVALID_ARGUMENT, (error as Error).message.slice(0, 300));
   }

@@ -1,4 +1,4 @@
-import type { AnyStateMachine } from 'xstate';
+import type { AnyStateMachine, EventObject } from 'xstate';
 import {
   fromJson,
   type Json,
@@ -56,7 +56,7 @@ export type Head = Pick<ActorView, 'value' | 'status'>;
 export function parseHead(text: string): Head {
   // A nested field of that name leaves a brace open. Then the short text is invalid, and the whole one is parsed.
   const start = withoutTypes(text.slice(0, text.indexOf(',"context":')));
-  const head = parseJson(`${start}}`) ?? fromJson(withoutTypes(text));
+  const head = (parseJson(`${start}}`) ?? fromJson(withoutTypes(text))) as Head;
   return { value: head.value, status: head.status };
 }
 
@@ -102,15 +102,25 @@ export function describeState(machine: AnyStateMachine, value: Json): State {
 const PUBLIC_FIELDS = ['index', 'time', 'cause', 'ignored', 'value', 'status', 'accepts', 'version', 'since'];
 const HIDDEN_ERROR = 'the actor is suspended';
 
+/** A snapshot before it is redacted. Which fields it has depends on whether it is a read, a write or a history entry. */
+type WholeSnapshot = {
+  readonly [field: string]: unknown;
+  readonly children?: readonly { context?: unknown }[];
+  readonly deadLetters?: readonly { event: EventObject }[];
+  readonly earlierEvents?: readonly EventObject[];
+  readonly event?: EventObject;
+  readonly emitted?: readonly EventObject[];
+};
+
 function limitSnapshot(text: JsonText, { context, show }: Limit): JsonText {
-  const all = revive(fromJson(toRichJson(text)));
+  const all = revive(fromJson(toRichJson(text)) as WholeSnapshot);
   const hasDetails = show.includes('details');
-  const shown = hasDetails
+  const shown: { [field: string]: unknown } = hasDetails
     ? { ...all }
     : Object.fromEntries(PUBLIC_FIELDS.filter((name) => name in all).map((name) => [name, all[name]]));
   const limitEvent = (event: { readonly type: string }, isWhole: boolean) =>
     isWhole ? event : { type: event.type };
-  shown.context = revive(fromJson(context)).context;
+  shown.context = revive(fromJson(context) as { readonly context: unknown }).context;
   if (all.status === 'error') shown.output = hasDetails ? all.output : HIDDEN_ERROR;
   else shown.output = show.includes('output') ? all.output : null;
   // The `authorize` hook can redact only the parent's context, so remove the contexts of child actors entirely.
@@ -128,10 +138,8 @@ function limitSnapshot(text: JsonText, { context, show }: Limit): JsonText {
   const { event: _, emitted: __, earlierEvents: ___, ...snapshot } = shown;
   return jsonObject(richText(snapshot), {
     earlierEvents:
-      all.earlierEvents &&
-      jsonList(all.earlierEvents.map((one: never) => eventText(one, show.includes('events')))),
+      all.earlierEvents && jsonList(all.earlierEvents.map((one) => eventText(one, show.includes('events')))),
     event: all.event && eventText(all.event, show.includes('events')),
-    emitted:
-      all.emitted && jsonList(all.emitted.map((one: never) => eventText(one, show.includes('emitted')))),
+    emitted: all.emitted && jsonList(all.emitted.map((one) => eventText(one, show.includes('emitted')))),
   });
 }

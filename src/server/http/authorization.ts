@@ -282,7 +282,7 @@ function decodeQuestion(
 }
 
 function parseSnapshot(text: string): AuthorizedSnapshot {
-  const { value, status, context } = revive(fromJson(toRichJson(text)));
+  const { value, status, context } = revive(fromJson(toRichJson(text)) as AuthorizedSnapshot);
   return { value, status, context };
 }
 

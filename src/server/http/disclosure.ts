@@ -1,5 +1,6 @@
 import type { IncomingHttpHeaders } from 'node:http';
 import { fromJson, type JsonText, toJson, withoutTypes } from '../../../machines/json.ts';
+import type { JsonEvent } from '../../../machines/operations.ts';
 import type { ActorService, FoundActor, PreparedStream } from '../actors/actor-service.ts';
 import type { ActorType } from '../actors/model/actor-types.ts';
 import { nameOf, responseText, viewText } from '../actors/model/record.ts';
@@ -240,7 +241,7 @@ export class StreamDisclosure {
     const read = this.#read;
     const format = (shown: ProgressAccess) => {
       if (shown === 'nothing') return null;
-      if (shown === 'type') return toJson({ type: fromJson(event).type });
+      if (shown === 'type') return toJson({ type: (fromJson(event) as JsonEvent).type });
       return read.caller.isRich ? event : withoutTypes(event);
     };
     if (this.#unseen !== null && index < Math.max(this.#unseen.first, this.#unseen.last)) return null;

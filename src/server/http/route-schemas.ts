@@ -49,7 +49,7 @@ function derive(schema: GenericSchema): Schema {
   const converted = toJsonSchema(schema, { target: 'draft-2020-12', typeMode: 'input', errorMode: 'ignore' });
   return fromJson(
     JSON.stringify(converted, (key, value) => (key === 'default' || key === '$schema' ? undefined : value)),
-  );
+  ) as Schema;
 }
 
 const pageOf = (item: Schema, next: Schema, more = {}) =>

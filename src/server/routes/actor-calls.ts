@@ -2,6 +2,7 @@ import type { AnyEventObject } from 'xstate';
 import { ERROR } from '../../../machines/error-codes.ts';
 import { fromJson, type Json, jsonObject, toJson, withoutTypes } from '../../../machines/json.ts';
 import { type ActorRequest, STATUSES } from '../../../machines/server/actor-requests.ts';
+import type { SentExplanation } from '../../client/snapshots.ts';
 import type { Ticket } from '../../client/window.ts';
 import { monotonicMs } from '../../host/clock.ts';
 import { randomId } from '../../host/entropy.ts';
@@ -211,7 +212,7 @@ function hashPayloads(payload: string, input: string | undefined): number {
 function hashEncoded(text: string): number {
   if (text.startsWith(TAGGED_PREFIX))
     return hash(hashPayload(parseTagged(text.slice(TAGGED_PREFIX.length)) as Json), TAGGED_PREFIX);
-  return /^[{[]/.test(text) ? hashPayload(fromJson(text)) : hash(0, text);
+  return /^[{[]/.test(text) ? hashPayload(fromJson(text) as Json) : hash(0, text);
 }
 
 /**
@@ -342,7 +343,13 @@ async function throwUnknownType({ actors, ask }: Caller, type: string, id?: stri
   const problem = `there is no actor type ${JSON.stringify(type)}${mayKnow === false ? '' : text}`;
   const showsKept = id !== undefined && ask === null && known !== '';
   const { deadLetters = '{}' } = showsKept ? await readOrFail(actors, type, id, null) : {};
-  throw new HttpError(404, ERROR.keyDoesNotExist, problem, {}, fromJson(deadLetters));
+  throw new HttpError(
+    404,
+    ERROR.keyDoesNotExist,
+    problem,
+    {},
+    fromJson(deadLetters) as Pick<SentExplanation, 'deadLetters' | 'deadLetterCount'>,
+  );
 }
 
 export type ActorRead = {
@@ -366,15 +373,17 @@ export async function readActor(read: Permission, seen: number | null): Promise<
   const text = whole && (await read.show({ text: whole, view, hasAccepts: true }));
   const cursor = (await read.openCursors())?.issue(index, written || index);
   // If an `authorize` hook applies, hide the dead letters of a missing actor: the hook has no snapshot to check.
-  const absent = view === null && read.caller.ask === null ? fromJson(deadLetters) : {};
+  const absent =
+    view === null && read.caller.ask === null
+      ? (fromJson(deadLetters) as Pick<SentExplanation, 'deadLetters' | 'deadLetterCount'>)
+      : {};
   return { text, written, index, cursor, absent };
 }
 
 /** Reads the number of the running attempt for each of an actor's invocation keys, or of the next one if it waits. */
 export async function readRunningAttempts({ caller, type, id }: Permission): Promise<Map<string, number>> {
   const { details = '{}' } = await readOrFail(caller.actors, type.name, id, null);
-  const invocations: readonly { key: string; attempts: number; waiting: boolean }[] =
-    fromJson(details).invocations ?? [];
+  const invocations = (fromJson(details) as Partial<SentExplanation>).invocations ?? [];
   return new Map(invocations.map(({ key, attempts, waiting }) => [key, waiting ? attempts + 1 : attempts]));
 }
 

@@ -1,6 +1,6 @@
 import type { FastifyReply, FastifyRequest } from 'fastify';
 import { ERROR } from '../../../machines/error-codes.ts';
-import { fromJson, type JsonText, jsonObject, toJson } from '../../../machines/json.ts';
+import { fromJson, type Json, type JsonText, jsonObject, toJson } from '../../../machines/json.ts';
 import type { ProgressMark } from '../../client/wire/progress.ts';
 import { DELTA_JSON, deriveBase } from '../../client/wire/snapshot-deltas.ts';
 import { NamedTimers, yieldToEventLoop } from '../../host/clock.ts';
@@ -104,7 +104,8 @@ async function prepareMany(
     try {
       const read = await admit(caller, 'read', actor.type, actor.id);
       const present = withBase.has(actor) ? (await readActor(read, null)).text : null;
-      const base = present === null ? undefined : deriveBase(fromJson(present));
+      const base =
+        present === null ? undefined : deriveBase(fromJson(present) as { readonly context?: Json });
       const stream = await prepareAdmitted(read, actor.since, actor);
       return { ...stream, deltas: createEncoder(caller, base?.hash === actor.base ? base.text : undefined) };
     } catch (error) {

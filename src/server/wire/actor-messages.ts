@@ -1,9 +1,9 @@
 import * as v from 'valibot';
-import { fromJson, withoutTypes } from '../../../machines/json.ts';
+import { fromJson, type Json, withoutTypes } from '../../../machines/json.ts';
 import type { Opaque } from '../../../machines/operations.ts';
 import { INDEX, NAME } from '../../wire/field-schemas.ts';
 import { ADMIN_OPERATIONS, type Protocol } from '../../wire/messages.ts';
-import type { ClientOperation, ClientOutcome } from './operations.ts';
+import type { ActorView, ClientOperation, ClientOutcome } from './operations.ts';
 import { servedProtocol } from './served-shapes.ts';
 
 const IDEMPOTENCY_KEY = v.object(
@@ -38,9 +38,11 @@ export function actorProtocol(): Protocol {
 
 /** Converts the outcome of such a request to the body of its reply. */
 export function toReply(outcome: ClientOutcome): Opaque {
-  const parse = (text: string) => fromJson(withoutTypes(text));
+  const parse = (text: string) => fromJson(withoutTypes(text)) as Json;
   const { type } = outcome;
-  if (type === 'send_ok') return { type, ...parse(outcome.view), emitted: parse(outcome.emitted) };
-  if (type === 'read_actor_ok') return { type, ...parse(outcome.view ?? '{}'), accepts: outcome.accepts };
+  if (type === 'send_ok')
+    return { type, ...(parse(outcome.view) as ActorView), emitted: parse(outcome.emitted) };
+  if (type === 'read_actor_ok')
+    return { type, ...(parse(outcome.view ?? '{}') as Partial<ActorView>), accepts: outcome.accepts };
   return outcome;
 }

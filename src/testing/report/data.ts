@@ -278,7 +278,11 @@ export function packed(run: RunData): PackedRun {
     kinds.set(name, index);
     return [index, tenth(beganMs), tenth(endedMs), process, lane, key, action] as const;
   });
-  return { ...run, kinds: [...kinds.keys()].map((kind) => fromJson(kind)), operations: all };
+  return {
+    ...run,
+    kinds: [...kinds.keys()].map((kind) => fromJson(kind) as PackedRun['kinds'][number]),
+    operations: all,
+  };
 }
 
 export function unpacked({ kinds, ...run }: PackedRun): RunData {

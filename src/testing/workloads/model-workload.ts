@@ -190,7 +190,7 @@ function createRequest(
     if (typeof request?.type !== 'string') throw new Error(`it is ${JSON.stringify(request)}`);
     if (model !== undefined && !hasTransitionFor(model, request.type))
       throw new Error(`the model has no transition for "${request.type}"`);
-    return fromJson(toJsonText(request, 'it'));
+    return fromJson(toJsonText(request, 'it')) as Request;
   } catch (error) {
     throw new UsageError(
       `"workload.operations" has an invalid request: ${messageOf(error)}`,
@@ -355,7 +355,7 @@ class ChartModel implements SequentialModel<ModelState> {
       throw new ChartError(`${MODEL} has a timer, a child or a final state; it must only reply to requests`);
     const { value, context = {}, historyValue } = snapshot;
     deepFreeze(context);
-    const fields: Result = fromJson(toModelJson(context));
+    const fields = fromJson(toModelJson(context)) as Result;
     const remembered = Object.entries(historyValue as Record<string, { id: string }[]>).map(
       ([id, states]) => [id, states.map((node) => node.id)],
     );

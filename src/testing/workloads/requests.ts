@@ -1,6 +1,7 @@
 import type { AnyEventObject } from 'xstate';
 import { ERROR } from '../../../machines/error-codes.ts';
 import { fromJson } from '../../../machines/json.ts';
+import type { JsonEvent } from '../../../machines/operations.ts';
 import type { ScriptedRequest } from '../../maelstrom/protocol/definition.ts';
 import { deepFreeze, toJsonText } from '../../maelstrom/protocol/values.ts';
 import { messageOf } from '../../util/format.ts';
@@ -28,7 +29,7 @@ export function nextRequest(
     const request = typeof body === 'function' ? body(...replies) : body;
     if (request === NO_REQUEST) return null;
     if (typeof request?.type !== 'string') throw new Error(`it is ${JSON.stringify(request)}`);
-    return { node, request: fromJson(toJsonText(request, 'it')) };
+    return { node, request: fromJson(toJsonText(request, 'it')) as JsonEvent };
   } catch (error) {
     throw new UsageError(
       `"requests" has no valid body for ${node} after the replies ${JSON.stringify(replies)}: ${messageOf(error)}`,

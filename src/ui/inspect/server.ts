@@ -119,6 +119,9 @@ function beginResponse(response: ServerResponse, status: number, type: string): 
  */
 export function readPage(draws: boolean): string {
   const file = join(packageRoot(fileURLToPath(import.meta.url)), 'dist/inspect-page.json');
-  const { start, drawing, end } = fromJson(readFileSync(file, 'utf8'));
+  const { start, drawing, end } = fromJson(readFileSync(file, 'utf8')) as Record<
+    'start' | 'drawing' | 'end',
+    string
+  >;
   return start + (draws ? drawing : '') + end;
 }

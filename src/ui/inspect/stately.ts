@@ -152,7 +152,7 @@ export class StatelySender {
     }
     const endSeq = Math.min(this.#nextSeq + BATCH_RECORDS, ring.nextSeq);
     for (; this.#nextSeq < endSeq; this.#nextSeq += 1) {
-      translator.translate(fromJson(ring.line(this.#nextSeq)!));
+      translator.translate(fromJson(ring.line(this.#nextSeq)!) as TraceRecord);
     }
     const messages = translator.takeMessages();
     await Promise.all(messages.map((message) => new Promise((sent) => socket.send(message, sent))));

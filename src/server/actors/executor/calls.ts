@@ -1,4 +1,4 @@
-import { fromJson } from '../../../../machines/json.ts';
+import { fromJson, type Json } from '../../../../machines/json.ts';
 import { hash } from '../../../util/hash.ts';
 import { isFields } from '../../../wire/values.ts';
 import { hashPayload } from '../../wire/idempotency.ts';
@@ -42,7 +42,7 @@ function packText(live: LiveActor, { text, format, hasPlainKey }: PackCall) {
   if (!isFields(parsed) || !('snapshot' in parsed)) return null;
   const body = format === 'rich' ? reviveBody(parsed, true) : parsed;
   // A client repeats a numbered request unchanged, so that text needs no second parse.
-  const payloadHash = hasPlainKey ? hashPayload(fromJson(text)) : hash(0, text);
+  const payloadHash = hasPlainKey ? hashPayload(fromJson(text) as Json) : hash(0, text);
   return { state: packImport(live, body), payloadHash };
 }
 

@@ -94,9 +94,15 @@ function describeMetas(machine: AnyStateMachine): ReadonlyMap<string, string> {
 export function buildOutlinedTypes({ types, files, fingerprint }: Outline): ActorTypes {
   const named = types.map(({ definition, children, metas, delays, hasSchemas, settings }) => {
     const actors = Object.fromEntries(
-      children.map((child, position) => [`#${position}`, createMachine(fromJson(child))]),
+      children.map((child, position) => [
+        `#${position}`,
+        createMachine(fromJson(child) as AnyStateMachine['config']),
+      ]),
     );
-    const machine = createMachine(fromJson(definition), { actors, delays } as never) as AnyStateMachine;
+    const machine = createMachine(
+      fromJson(definition) as AnyStateMachine['config'],
+      { actors, delays } as never,
+    ) as AnyStateMachine;
     for (const node of listStates(machine.root)) {
       const meta = metas.get(node.id);
       if (meta !== undefined) node.meta = fromJson(meta);

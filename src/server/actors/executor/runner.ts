@@ -508,7 +508,7 @@ export class Runner {
 
 function copyEvent(event: AnyEventObject): AnyEventObject {
   try {
-    return fromJson(shortText(event));
+    return fromJson(shortText(event)) as AnyEventObject;
   } catch {
     return { type: String(event?.type) };
   }

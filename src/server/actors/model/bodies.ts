@@ -1,6 +1,6 @@
 import { fromJson, type Json } from '../../../../machines/json.ts';
 import { MAX_NUMERIC_KEYS, revive } from '../../../client/wire/rich-json.ts';
-import { findJsonFault, nestsTooDeep } from '../../../wire/values.ts';
+import { type Fields, findJsonFault, nestsTooDeep } from '../../../wire/values.ts';
 import { malformed } from '../../util/http-error.ts';
 import type { Codec } from './values.ts';
 
@@ -12,7 +12,7 @@ export type ValueText = { readonly text: string; readonly format: 'encoded' | 'j
 /** Returns an event or an input for a schema or the `authorize` hook. The node has checked the body already. */
 export function decodeField(codec: Codec, { text, format }: ValueText, field: 'event' | 'input'): unknown {
   if (format === 'encoded') return codec.decode(text);
-  const body = format === 'rich' ? reviveBody(fromJson(text), false) : fromJson(text);
+  const body = (format === 'rich' ? reviveBody(fromJson(text), false) : fromJson(text)) as Fields;
   // A body with a type is the event itself.
   return field === 'event' && body.type !== undefined ? body : body[field];
 }

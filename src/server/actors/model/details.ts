@@ -76,7 +76,7 @@ function parseShortText(text: string): ParsedDetails {
 
 function parseLines(text: string, previous: ParsedDetails): ParsedDetails {
   const lines = text.split('\n');
-  const head: Details = lines[0] === previous.lines[0] ? previous.head : fromJson(lines[0]!);
+  const head = lines[0] === previous.lines[0] ? previous.head : (fromJson(lines[0]!) as Details);
   const parts: DetailsLine[] = [];
   let nextOldLine = 0;
   for (let number = 1; number < lines.length; number += 1) {
@@ -85,7 +85,9 @@ function parseLines(text: string, previous: ParsedDetails): ParsedDetails {
       parts.push(previous.parts[nextOldLine++]!);
       continue;
     }
-    const part: DetailsLine = line.startsWith('[') ? decodeChild(fromJson(line)) : fromJson(line);
+    const part: DetailsLine = line.startsWith('[')
+      ? decodeChild(fromJson(line) as EncodedChild)
+      : (fromJson(line) as DetailsLine);
     const position = findPart(previous.parts, nextOldLine, part.key);
     if (position !== -1) nextOldLine = position + 1;
     parts.push(part);

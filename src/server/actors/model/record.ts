@@ -70,8 +70,8 @@ export function encodeView(
 export function decodeView(codec: Codec, view: JsonText, { events }: Details, refs: Refs): RootData {
   const parts = splitView(view);
   if (parts === null) {
-    const { value, status, context, output } = fromJson(view);
-    const $events = events === undefined ? undefined : fromJson(events);
+    const { value, status, context, output } = fromJson(view) as ActorView;
+    const $events = events === undefined ? undefined : (fromJson(events) as DelayedEvents);
     // The output of a suspended actor is the reason for the suspension.
     return {
       value,
@@ -82,7 +82,7 @@ export function decodeView(codec: Codec, view: JsonText, { events }: Details, re
     };
   }
   const [head, contextText, outputText] = parts;
-  const { value, status } = fromJson(`${head}}`);
+  const { value, status } = fromJson(`${head}}`) as Pick<ActorView, 'value' | 'status'>;
   const reader = codec.createReader(refs);
   const context = reader.read(contextText);
   const output = status === 'error' || outputText === 'null' ? undefined : reader.read(outputText);
@@ -105,7 +105,7 @@ export function eventTypeOf({ type, id = '' }: TimerRecord): string {
 
 /** Returns an actor's state value without parsing its context. Parallel states are sorted by name. */
 export function parseValue(row: ActorRow): Json {
-  return fromJson(row.summary.value);
+  return fromJson(row.summary.value) as Json;
 }
 
 /** What `buildRow` needs besides the details. `value` is the canonical JSON of the state value. */
@@ -158,7 +158,7 @@ function replaceStatus(view: JsonText, status: string, output: string | null): J
     return viewText(value, status, context, output);
   }
   const [head, context] = parts;
-  const { value } = fromJson(`${head}}`);
+  const { value } = fromJson(`${head}}`) as Pick<ActorView, 'value' | 'status'>;
   const outputText = output === null ? 'null' : `"${mark(TAG.escape)}${toJson(output).slice(1)}`;
   return joinView([toJson({ value, status }).slice(0, -1), context, outputText, '}']);
 }
@@ -245,7 +245,7 @@ function decodeChildContexts(machines: readonly ChildRecord[], source: DataSourc
     const context = (decodePlain(readData(machine, source)) as ChildData | undefined)?.context ?? null;
     size += estimateJsonSize(context, MAX_SHOWN_CONTEXT_SIZE - size);
     if (size > MAX_SHOWN_CONTEXT_SIZE) return contexts;
-    contexts.push(fromJson(plainText(context)));
+    contexts.push(fromJson(plainText(context)) as Json);
   }
   return contexts;
 }

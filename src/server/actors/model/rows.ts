@@ -1,4 +1,4 @@
-import { fromJson } from '../../../../machines/json.ts';
+import { fromJson, type Json } from '../../../../machines/json.ts';
 import { define } from '../../../util/containers.ts';
 
 /** The stored form of a query result of postgres.js: an array with metadata, such as `count`, that is not enumerable. */
@@ -30,6 +30,7 @@ export function encodeRowsMetadata(array: readonly unknown[]): string | null {
 
 export function createRows(metadata: string): unknown[] {
   const rows = new Rows();
-  for (const [name, value] of Object.entries(fromJson(metadata))) define(rows, name, value, false);
+  for (const [name, value] of Object.entries(fromJson(metadata) as { readonly [name: string]: Json }))
+    define(rows, name, value, false);
   return rows;
 }

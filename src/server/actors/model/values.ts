@@ -155,7 +155,7 @@ export class Codec {
     const encode = (given: unknown) => this.encode(given, (path) => name + path, undefined, maxLength);
     const convert = (part: object) => {
       if (typeof (part as Fields).toJSON !== 'function' || this.canStore(part)) return part;
-      return revive(fromJson(bodyOf({ '…': part }, name).body))['…'];
+      return revive(fromJson(bodyOf({ '…': part }, name).body) as Fields)['…'];
     };
     try {
       return encode(value);

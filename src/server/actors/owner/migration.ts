@@ -1,4 +1,4 @@
-import { fromJson } from '../../../../machines/json.ts';
+import { fromJson, type Json } from '../../../../machines/json.ts';
 import type { ActorSummary } from '../../wire/actor-changes.ts';
 import { type ActorType, hasTimersOrInvocations } from '../model/actor-types.ts';
 import { isActiveIn, isLaterVersion } from '../model/migration.ts';
@@ -77,6 +77,6 @@ function mayStartWork({ machine, version, childrenHaveWork }: ActorType, summary
   if (summary.version !== version) return isLaterVersion(version, summary.version);
   // The summary does not show the versions and states of children, so assume that a child may start work.
   if (childrenHaveWork) return true;
-  const value = fromJson(summary.value);
+  const value = fromJson(summary.value) as Json;
   return (resolveNodes(machine, value) ?? []).some(({ path }) => !isActiveIn(value, path));
 }

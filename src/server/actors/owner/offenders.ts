@@ -1,4 +1,5 @@
 import { fromJson } from '../../../../machines/json.ts';
+import type { JsonEvent } from '../../../../machines/operations.ts';
 import { explainEvent, splitName } from '../model/record.ts';
 import { formatName } from '../step/step.ts';
 import type { OwnerDependencies } from './ports.ts';
@@ -108,5 +109,5 @@ export class Offenders {
 function classify({ actor, cause, request }: Job): string | null {
   if (cause.type === 'message' ? !cause.message.isExternal : request === undefined) return null;
   const event = cause.type === 'message' ? cause.message.event : cause.type === 'send' ? cause.event : null;
-  return `${splitName(actor.name)[0]} ${event === null ? cause.type : fromJson(explainEvent(event)).type}`;
+  return `${splitName(actor.name)[0]} ${event === null ? cause.type : (fromJson(explainEvent(event)) as JsonEvent).type}`;
 }

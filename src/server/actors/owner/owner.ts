@@ -1,6 +1,7 @@
 import { invariant } from '../../../../machines/assert.ts';
 import { ERROR } from '../../../../machines/error-codes.ts';
 import { fromJson, type JsonText, withoutTypes } from '../../../../machines/json.ts';
+import type { JsonEvent } from '../../../../machines/operations.ts';
 import { innerFrames } from '../../../util/format.ts';
 import type { Notice } from '../../../wire/notice.ts';
 import {
@@ -566,7 +567,7 @@ export class Owner {
     };
     for (const earlier of result.earlierEvents ?? [])
       observe({ ...step, event: earlier ?? { type: cause.type }, effects: [] });
-    observe({ ...step, event, effects: fromJson(withoutTypes(emitted)) });
+    observe({ ...step, event, effects: fromJson(withoutTypes(emitted)) as readonly JsonEvent[] });
   }
 }
 

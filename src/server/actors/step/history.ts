@@ -1,4 +1,5 @@
 import { fromJson, type JsonText, jsonList, jsonObject, toJson } from '../../../../machines/json.ts';
+import type { JsonEvent } from '../../../../machines/operations.ts';
 import { richText } from '../../../client/wire/rich-json.ts';
 import { replaceObjects } from '../../../util/containers.ts';
 import type { ActorChange, ActorRow, StoredStep } from '../../wire/actor-changes.ts';
@@ -71,7 +72,9 @@ export function formatEvent(
   const originalText = eventTextOf(cause);
   const isPlain = originalText.startsWith('{') && originalText.length <= MAX_SHOWN_LENGTH;
   if (isPlain)
-    return originalText.includes('"$types":') ? richText(fromJson(originalText)) : (originalText as JsonText);
+    return originalText.includes('"$types":')
+      ? richText(fromJson(originalText) as JsonEvent)
+      : (originalText as JsonText);
   let shown: { readonly type: unknown } = { type: `actorum.${cause.type}` };
   try {
     shown = describeEvent(types, name, cause, before, event) ?? shown;

@@ -1,7 +1,8 @@
 import * as v from 'valibot';
 import type { AnyActorLogic, AnyStateMachine, AnyStateNode } from 'xstate';
-import { fromJson } from '../../../../machines/json.ts';
+import { fromJson, type JsonText } from '../../../../machines/json.ts';
 import { define, replaceObjects } from '../../../util/containers.ts';
+import type { ActorRow } from '../../wire/actor-changes.ts';
 import { knowsEvent } from '../model/actor-types.ts';
 import { type MachineRecord, splitName } from '../model/record.ts';
 import type { Issue } from '../model/schemas.ts';
@@ -160,12 +161,19 @@ export function packImport(live: LiveActor, body: unknown): string {
 
 /** Loads the result of `packImport`, and returns the open promises that must fail. */
 function unpackImport(live: LiveActor, state: string): readonly Actor[] {
-  const [head = '', view, ...details] = state.slice(PACKED_PREFIX.length).split('\n');
-  const { failing, rest } = fromJson(head);
+  const [head = '', view, ...details] = state.slice(PACKED_PREFIX.length).split('\n') as [
+    head: string,
+    view: JsonText,
+    ...details: string[],
+  ];
+  const { failing, rest } = fromJson(head) as {
+    readonly failing: readonly string[];
+    readonly rest: Omit<ActorRow, 'view' | 'details'>;
+  };
   if (restore(live, { ...rest, view, details: details.join('\n') }).hasChanged)
     throw new Unstorable('the node that has read the snapshot runs other code; import it after the deploy');
   live.restartInvocations(0);
-  return failing.map((key: string) => live.findActor(key));
+  return failing.map((key) => live.findActor(key)!);
 }
 
 /** The root or a descendant, with its persisted snapshot and the path of that in the request. */

@@ -2,7 +2,7 @@ import { interval } from 'rxjs';
 import { ERROR } from '../../../../machines/error-codes.ts';
 import { fromJson } from '../../../../machines/json.ts';
 import type { BackupStore } from '../../actors/backup-store.ts';
-import type { StoredStep } from '../../wire/actor-changes.ts';
+import type { OutboxMessage, StoredStep } from '../../wire/actor-changes.ts';
 import { encodeRow, encodeStep } from '../../wire/actor-encoding.ts';
 import type { BackupRecord } from '../../wire/backup.ts';
 import { encodeClientRecords } from '../../wire/idempotency.ts';
@@ -119,7 +119,7 @@ async function* readPages(query: Query): AsyncGenerator<readonly string[], void>
     'select message, is_dead_letter, row_number() over (order by position, index, place) - 1 as place from $schema.outbox',
     'octet_length(message)',
     ({ message, is_dead_letter: isDeadLetter, place }) => ({
-      message: { ...fromJson(message), ...(isDeadLetter && { isDeadLetter }) },
+      message: { ...(fromJson(message) as OutboxMessage), ...(isDeadLetter && { isDeadLetter }) },
       index: 0,
       place,
     }),

@@ -127,7 +127,7 @@ function formatDelta([, pieces]: TextDelta, bytes: Buffer): string {
 
 /** The reverse of `formatDelta`. It drops the checksum, which only the database verifies. */
 function parseDelta(column: string): TextDelta {
-  const pieces: readonly DeltaPiece[] = fromJson(column.slice(CHECKSUM_DIGITS));
+  const pieces = fromJson(column.slice(CHECKSUM_DIGITS)) as readonly DeltaPiece[];
   return [0, pieces.map((piece) => (typeof piece === 'string' ? toBytes(piece) : piece))];
 }
 

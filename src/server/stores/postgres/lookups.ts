@@ -11,7 +11,7 @@ import type { ActorType } from '../../actors/model/actor-types.ts';
 import { requireFilled, selectCurrentFields } from '../../actors/model/indexes.ts';
 import { nameOf, splitName } from '../../actors/model/record.ts';
 import type { ActorSummary } from '../../wire/actor-changes.ts';
-import { decodeListing } from '../../wire/actor-encoding.ts';
+import { decodeListing, type EncodedListing } from '../../wire/actor-encoding.ts';
 import { type FieldCondition, fieldPrefix } from '../../wire/index-entries.ts';
 import { type ActorColumns, decodeRowColumns, fromText, toText } from './rows.ts';
 import { selectTexts, TEXT_BYTES } from './schema.ts';
@@ -30,14 +30,14 @@ export const SELECT_GROUPS = `
 /** Converts a row of `actor_rows` to an item of a list that is sorted by id. */
 export function decodeListed({ indexes }: ActorType, columns: ActorColumns, withRows: boolean): FoundActor {
   const [, id] = splitName(fromText(columns.name));
-  const listing = decodeListing(fromJson(columns.listing));
+  const listing = decodeListing(fromJson(columns.listing) as EncodedListing);
   const fields = selectCurrentFields(indexes, listing);
   const actor = { id, ...describeSummary(listing.summary, columns.since_ms), index: columns.index, fields };
   return { actor, position: id, row: withRows ? decodeRowColumns(columns) : null };
 }
 
 export function decodeGroup({ content, summary, count }: GroupColumns): Group {
-  return { ...fromJson(content), summary, count };
+  return { ...(fromJson(content) as ActorSummary), summary, count };
 }
 
 // SQL for one page of an index lookup. The first result row also carries the actor counts, so that they come from the

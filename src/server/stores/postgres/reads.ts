@@ -164,7 +164,9 @@ export function openReads(database: Database, read: Query, deps: ReadDependencie
       const items = rows
         .slice(0, limit)
         .flatMap(({ message, is_dead_letter: isDeadLetter }): OutboxMessage[] =>
-          message === null ? [] : [{ ...fromJson(message), ...(isDeadLetter && { isDeadLetter }) }],
+          message === null
+            ? []
+            : [{ ...(fromJson(message) as OutboxMessage), ...(isDeadLetter && { isDeadLetter }) }],
         );
       return { items, hasMore: rows.length > items.length, index: 0 };
     },
@@ -232,7 +234,11 @@ function openActorReads(
         index: null,
       };
     const responseWith = (outcome: Outcome) => ({
-      outcome: withDeadLetters(outcome, fromJson(found.oldest), found.dead_letters),
+      outcome: withDeadLetters(
+        outcome,
+        fromJson(found.oldest) as readonly OutboxMessage[],
+        found.dead_letters,
+      ),
       index: found.position,
     });
     if (found.listing === null) return responseWith(ABSENT);

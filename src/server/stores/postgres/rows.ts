@@ -10,7 +10,13 @@ import {
   outcomeOfChange,
   type StoredStep,
 } from '../../wire/actor-changes.ts';
-import { decodeListing, decodeRow, decodeStep, encodeListing } from '../../wire/actor-encoding.ts';
+import {
+  decodeListing,
+  decodeRow,
+  decodeStep,
+  type EncodedListing,
+  encodeListing,
+} from '../../wire/actor-encoding.ts';
 import type { BackupRecord } from '../../wire/backup.ts';
 import {
   decodeClientRecord,
@@ -177,7 +183,7 @@ function encodeState({ row, longView, longDetails }: PostgresActor): StateColumn
 export function decodeRowColumns(
   columns: Pick<ActorColumns, 'view' | 'details' | 'listing'> & Partial<ActorColumns>,
 ): ActorRow {
-  const listing = decodeListing(fromJson(columns.listing));
+  const listing = decodeListing(fromJson(columns.listing) as EncodedListing);
   if (columns.view === null || columns.details === null) return damagedRow(listing);
   return {
     view: fromText(columns.view),
@@ -202,7 +208,7 @@ function encodeOutcome(outcome: Outcome): string {
 }
 
 export function decodeOutcome(column: string): Outcome {
-  if (column.startsWith('{')) return fromJson(column);
+  if (column.startsWith('{')) return fromJson(column) as Outcome;
   const [length, text] = [Number.parseInt(column, 10), fromText(column.slice(column.indexOf(' ') + 1))];
   return {
     type: 'send_ok',

@@ -401,7 +401,7 @@ export class PostgresStore implements ActorStore {
       const row = rows[position];
       if (row === undefined) this.readMessages(read, read.done);
       else {
-        const messages: readonly OutboxMessage[] = fromJson(row.messages);
+        const messages = fromJson(row.messages) as readonly OutboxMessage[];
         read.done(read.isDeadLetter ? messages.map((one) => ({ ...one, isDeadLetter: true })) : messages);
       }
     }

@@ -182,7 +182,10 @@ function checkResponse(replay: Replay, operation: RecordedOperation): void {
     allowed =
       own === undefined
         ? ['refused']
-        : shown.map(({ row }) => ({ ...parseView(row), emitted: fromJson(withoutTypes(own.emitted)) }));
+        : shown.map(({ row }) => ({
+            ...parseView(row),
+            emitted: fromJson(withoutTypes(own.emitted)) as Json,
+          }));
   }
   if (allowed.some((one) => sameJson(one, completion.value ?? null))) return;
   throw new Finding(
@@ -202,7 +205,7 @@ function checkWatch(replay: Replay, { key, completion }: RecordedOperation): voi
     .map(({ index, row, emitted }) => ({
       index,
       ...parseView(row),
-      emitted: fromJson(withoutTypes(emitted)),
+      emitted: fromJson(withoutTypes(emitted)) as Json,
     }));
   for (let position = 0; position < Math.max(got.length, wanted.length); position += 1) {
     if (sameJson(got[position] ?? null, wanted[position] ?? null)) continue;

@@ -1,5 +1,6 @@
 import type { AnyEventObject } from 'xstate';
 import { fromJson } from '../../../../machines/json.ts';
+import type { JsonEvent } from '../../../../machines/operations.ts';
 import type { Exported } from '../../../runtime/introspection/machines.ts';
 import { endOfInvocation } from '../../actors/executor/attempts.ts';
 import { listEventTypes, listMachines } from '../../actors/model/actor-types.ts';
@@ -80,7 +81,7 @@ export function guessScenario(machines: readonly Exported[]): Scenario {
 /** The examples of a machine as JSON, with at least one for each event that a client can send. */
 function guessExamples({ name, machine }: Exported): Examples & { readonly name: string } {
   const inferred = inferExamples(machine, listMachines(machine).slice(1), EXAMPLES_PER_EVENT);
-  const examples: Examples = fromJson(JSON.stringify(inferred));
+  const examples = fromJson(JSON.stringify(inferred)) as Examples;
   const events = machine.events
     .filter((type) => !type.startsWith('xstate.') && !type.includes('*'))
     .flatMap((type) => {
@@ -88,7 +89,7 @@ function guessExamples({ name, machine }: Exported): Examples & { readonly name:
       return own.length > 0 ? own : [{ type }];
     });
   const texts = new Set(events.map((event) => JSON.stringify(event)));
-  return { ...examples, name, events: [...texts].map((text) => fromJson(text)) };
+  return { ...examples, name, events: [...texts].map((text) => fromJson(text) as JsonEvent) };
 }
 
 /** Tries the examples on one durable actor. */

@@ -1,5 +1,5 @@
 import type { AnyEventObject } from 'xstate';
-import { fromJson } from '../../../../machines/json.ts';
+import { fromJson, type Json } from '../../../../machines/json.ts';
 import type { Model, Sent } from '../../../testing/model-check/model.ts';
 import { Timers } from '../../../testing/paths/timers.ts';
 import { endOfInvocation } from '../../actors/executor/attempts.ts';
@@ -64,7 +64,7 @@ export function modelOf(scenario: Scenario): ScenarioModel {
   const request = (name: string, event: AnyEventObject): PendingEvent => ({
     name,
     to: roleOf(name),
-    event: fromJson(plainText(event)),
+    event: fromJson(plainText(event)) as AnyEventObject,
     cause:
       event.type === CREATE.type
         ? { type: 'create' }
@@ -159,7 +159,15 @@ function pendingIn(
           to: [name, child.key],
           event: endOfInvocation(result),
         } as const;
-        add(name, { type, ...fromJson(plainText(result)), actorId: child.id }, cause);
+        add(
+          name,
+          {
+            type,
+            ...(fromJson(plainText(result)) as { readonly output?: Json; readonly error?: Json }),
+            actorId: child.id,
+          },
+          cause,
+        );
       }
     }
   }

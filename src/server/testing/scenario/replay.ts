@@ -208,7 +208,7 @@ export class Replay {
     for (const { from, to, child, event, sentMs, isDeadLetter } of this.#outbox.values()) {
       const isKnown = () =>
         child === undefined &&
-        knowsEvent(typeOf(this.#scenario, to).machine, fromJson(explainEvent(event)).type);
+        knowsEvent(typeOf(this.#scenario, to).machine, (fromJson(explainEvent(event)) as JsonEvent).type);
       if ((!isDeadLetter || isKnown()) && restingStateOf(this.#actors[to]?.row ?? null) !== 'suspended')
         expect(to, sentMs, 'lost-message', `an event of ${from} never reached ${to}`);
     }
@@ -380,7 +380,11 @@ export class Replay {
  * @throws Finding
  */
 function checkCreation(actor: string, index: number, cause: RecordedCause, step: ActorChange['step']): void {
-  if (cause.type !== 'send' || (cause.event !== undefined && !fromJson(step?.cause ?? '{}').ignored)) return;
+  if (
+    cause.type !== 'send' ||
+    (cause.event !== undefined && !(fromJson(step?.cause ?? '{}') as { readonly ignored?: boolean }).ignored)
+  )
+    return;
   throw new Finding('lost-event', actor, `${actor} was created without its event at index ${index}`);
 }
 

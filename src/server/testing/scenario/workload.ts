@@ -104,7 +104,7 @@ class ActorClients implements Clients {
       ? { clientId: `k${this.#eventCount}`, number: 0, ackedBelow: 0 }
       : { clientId: `c${client}`, number: this.#eventCount, ackedBelow: this.#eventCount };
     const name = formatKey(scopeToTarget(idempotencyKey, key));
-    const value: Sent = { event: fromJson(plainText(event)), name, isPlain };
+    const value: Sent = { event: fromJson(plainText(event)) as Json, name, isPlain };
     const { codec, environment } = this.#scenario.types;
     const input = this.#eventCount % INPUT_EVERY === 0 && {
       input: codec.encode(environment.defaultInput(key, null), String),

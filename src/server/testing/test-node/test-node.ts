@@ -2,7 +2,7 @@ import * as v from 'valibot';
 import { fromJson } from '../../../../machines/json.ts';
 import { createChecker, fields } from '../../../client/argument-checks.ts';
 import { NAME } from '../../../client/signatures.ts';
-import { DetailedSnapshot } from '../../../client/snapshots.ts';
+import { DetailedSnapshot, type SentExplanation, type SentSnapshot } from '../../../client/snapshots.ts';
 import type { MachineOf, Machines } from '../../../client/wire/machine-types.ts';
 import { createLogger } from '../../../host/log.ts';
 import {
@@ -113,7 +113,9 @@ export async function openTestNode(given: TestNodeOptions, time: VirtualTime): P
       const { text } = await callAsApplication(node.http.actors, async (caller) =>
         readActor(await admit(caller, 'read', type, String(id)), null),
       );
-      return text === null ? undefined : new DetailedSnapshot(fromJson(text));
+      return text === null
+        ? undefined
+        : new DetailedSnapshot(fromJson(text) as SentSnapshot & SentExplanation);
     },
     advance: (duration) =>
       turns.run('advance', async () => {

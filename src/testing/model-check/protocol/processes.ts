@@ -11,6 +11,7 @@ import {
   type Cause,
   isClient,
   NodeActor,
+  type NodeInput,
   type NodeStep,
   ROOT,
 } from '../../../maelstrom/protocol/node-actor.ts';
@@ -191,7 +192,11 @@ class ChartProcess implements Process {
     this.#actor = new NodeActor(protocol, { isStrict: true, isAccelerated, passedThrough });
     this.#index = index;
     this.#draws = draws;
-    const input = { id: nameOfProcess(cluster, index)!, nodes, stored: fromJson(stored) };
+    const input = {
+      id: nameOfProcess(cluster, index)!,
+      nodes,
+      stored: fromJson(stored) as NodeInput['stored'],
+    };
     this.#startup = [{ type: 'start', input, lastCallId: FIRST_CALL_ID + calls }];
     const setup = protocol.workload && (workloadOf(protocol).setup?.(nodes) as JsonEvent | undefined);
     if (setup && index < nodes.length)

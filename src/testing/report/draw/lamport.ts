@@ -1,5 +1,6 @@
 import { groups } from 'd3-array';
 import { fromJson } from '../../../../machines/json.ts';
+import type { JsonEvent } from '../../../../machines/operations.ts';
 import { counted, formatNumber, formatSeconds } from '../../../util/format.ts';
 import { type DiagramNote, drawLamport, type LamportMessage } from '../../../util/html/lamport.ts';
 import { legend } from '../../../util/html/markup.ts';
@@ -119,7 +120,12 @@ function describeMessage(message: LoggedMessage): string {
 /** The fields of the body besides its type and ids. Of a text that was cut, they are the rest of the text. */
 function fieldsOf({ text: json }: LoggedMessage): string {
   try {
-    const { type: _, msg_id: __, in_reply_to: ___, ...fields } = fromJson(json).body;
+    const {
+      type: _,
+      msg_id: __,
+      in_reply_to: ___,
+      ...fields
+    } = (fromJson(json) as { readonly body: JsonEvent }).body;
     return Object.keys(fields).length === 0 ? '' : JSON.stringify(fields);
   } catch {
     return json.replace(/^.*?"body":\s*/, '').replace(/^{(?:"(?:type|msg_id|in_reply_to)": ?[^,]*, ?)*/, '{');

@@ -1,8 +1,8 @@
 import { fromJson } from '../../../../machines/json.ts';
-import { unpacked } from '../data.ts';
+import { type PackedRun, unpacked } from '../data.ts';
 import { RunView } from './run-view.ts';
 
 for (const root of document.querySelectorAll<HTMLElement>('.run')) {
   const data = root.querySelector('.run-data')?.textContent ?? '';
-  if (data !== '') new RunView(root, unpacked(fromJson(data)));
+  if (data !== '') new RunView(root, unpacked(fromJson(data) as PackedRun));
 }

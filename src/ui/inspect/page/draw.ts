@@ -1,4 +1,4 @@
-import { createMachine } from 'xstate';
+import { type AnyStateMachine, createMachine } from 'xstate';
 import { fromJson } from '../../../../machines/json.ts';
 import { drawChart } from '../../charts/index.ts';
 
@@ -6,7 +6,7 @@ import { drawChart } from '../../charts/index.ts';
 
 export function drawDefinition(chart: string, text: string): Promise<string> {
   // The states of the drawing take the id of the chart. Targets and the events of timers keep that of the machine.
-  return drawChart(Object.assign(createMachine(fromJson(text)), { id: chart }));
+  return drawChart(Object.assign(createMachine(fromJson(text) as AnyStateMachine['config']), { id: chart }));
 }
 
 globalThis.drawDefinition = drawDefinition;

@@ -28,7 +28,7 @@ const EMPTY: NextSteps = { at: 0, enabled: [], properties: [], problems: [] };
 
 function ask(query: string): Promise<NextSteps> {
   return fetch(`steps?${query}`, { method: 'POST' })
-    .then(async (response) => fromJson(await response.text()))
+    .then(async (response) => fromJson(await response.text()) as NextSteps)
     .catch(() => ({ ...EMPTY, problems: ['The command that served this page has ended.'] }));
 }
 
