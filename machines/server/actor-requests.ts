@@ -1,4 +1,7 @@
-/** The requests that change an actor. Their types, validation, routes, OpenAPI and commands derive from these tables. */
+/**
+ * This module declares the requests that change a durable actor. Their types, their validation, the HTTP routes, the
+ * OpenAPI description and the commands are all derived from its tables.
+ */
 
 export const STATUSES = ['active', 'paused', 'done', 'stopped', 'error'] as const;
 /** @useDeclaredType */
@@ -7,11 +10,14 @@ export type ActorStatus = (typeof STATUSES)[number];
 type Definition = {
   /** The field that holds the data of the request, if it has any. */
   readonly payload?: { readonly field: string; readonly isRequired: boolean };
-  /** The request can add data, so a cluster with a full disk refuses it. */
+  /** Whether the request can add data. If it can, a cluster with a full disk refuses it. */
   readonly canGrow: boolean;
 };
 
-/** What operators can do to one actor or to many. `help` describes it, and `done` precedes the actors in a report. */
+/**
+ * The repairs: the requests that an operator can apply to one actor or to many. `help` is the help text of a repair.
+ * `done` is the verb with which a report of its result begins, as in "paused" followed by the actors.
+ */
 export const REPAIRS = {
   retry: {
     canGrow: true,
@@ -59,7 +65,7 @@ export type RequestType = keyof typeof REQUEST_TABLE;
 export const REPAIR_NAMES = Object.keys(REPAIRS) as readonly Repair[];
 export const REQUESTS: Record<RequestType, Definition> = REQUEST_TABLE;
 
-/** The payload field that an entry of `REQUEST_TABLE` declares. */
+/** The type of the payload that an entry of `REQUEST_TABLE` declares: an object with one required or optional field. */
 export type RequestPayload<Entry, Value> = Entry extends {
   payload: { field: infer Field extends string; isRequired: infer IsRequired };
 }
@@ -69,8 +75,9 @@ export type RequestPayload<Entry, Value> = Entry extends {
   : unknown;
 
 /**
- * A request with its payload: the key of a timer, or a value that `src/server/actors/model/values.ts` has encoded.
- * A `send` may also have an `input`, with which it creates a missing actor.
+ * A request that changes an actor, with its payload. The payload is the key of a timer, or a value that
+ * `src/server/actors/model/values.ts` has encoded. A `send` may also have an `input`, with which the actor is created
+ * if it does not exist.
  */
 export type ActorRequest<Value = string> = {
   [Type in RequestType]: { readonly type: Type } & RequestPayload<(typeof REQUEST_TABLE)[Type], Value> &

@@ -3,15 +3,16 @@ import { chartActions } from '../chart.ts';
 import { isRequestType, type RequestType } from './actor-requests.ts';
 
 /**
- * The life cycle of a durable actor at its owner. The chart decides which causes run the user's machine, and what a failed step
- * leads to. The owner carries out the effects: it commits them to its store, and only then responds or starts anything.
+ * This chart is the life cycle of a durable actor at its owner, the node that currently runs it. The chart decides
+ * which requests, messages and timers run the user's machine, and what happens when a step fails. The owner carries out
+ * the chart's effects: it commits them to its store, and only then responds or starts anything.
  */
 
 /** Why an actor takes a step. */
 export type CauseType =
   /** A request of a client. Unlike the other causes, it can be refused, because its client gets a response. */
   | RequestType
-  /** An event of another actor. It stays in the outbox until this actor can take it. */
+  /** An event from another actor. It stays in the outbox, a durable queue, until this actor can take it. */
   | 'message'
   /** A timer is due, or an invocation has sent an event or has ended. */
   | 'timer'
@@ -20,18 +21,21 @@ export type CauseType =
   | 'recover';
 
 export type DurableActorContext = {
-  /** Only a request with an input, or `create`, creates actors of this type. */
+  /** Whether actors of this type must be created explicitly: by `create`, or by a request that has an input. */
   readonly isExplicit: boolean;
   /** The cause of the running step, and the state before it; null between steps. */
   readonly step: { readonly cause: CauseType; readonly from: Resting } | null;
 };
 
-/** The states that a store can hold. */
+/** The states in which an actor rests between steps. Only these can be stored. */
 export type Resting = 'absent' | 'active' | 'paused' | 'done' | 'suspended';
 
 export type DurableActorEvent =
   | { readonly type: 'create' }
-  /** `hasInput`: the client has given the input with which a missing actor is created, in the same step. */
+  /**
+   * A client sends an event. `hasInput` says that it has also given an input, with which a missing actor is created in
+   * the same step.
+   */
   | { readonly type: 'send'; readonly hasInput: boolean }
   /** An operator repeats what has failed: the step of a suspended actor, and the delivery of dead letters. */
   | { readonly type: 'retry'; readonly hasDeadLetters: boolean }
@@ -43,22 +47,25 @@ export type DurableActorEvent =
   /** An operator discards the dead letters. */
   | { readonly type: 'discard' }
   | { readonly type: 'remove' }
-  /** Stores the actor under the present code, without an event. */
+  /** An operator has the actor rewritten for the current version of its machine, without sending it an event. */
   | { readonly type: 'migrate' }
   | { readonly type: 'message' }
   | { readonly type: 'timer' }
   | { readonly type: 'invocation' }
-  /** `isOutdated`: the actor was stored by an earlier version of its machine. */
+  /** A new owner has found the actor. `isOutdated` says that an earlier version of its machine has stored it. */
   | { readonly type: 'recover'; readonly isOutdated: boolean }
   /** The machine has taken the event, or has ignored a message that it knows. Its new state can be stored. */
   | { readonly type: 'step.taken'; readonly isFinal: boolean }
   /** The machine has no enabled transition for the event. */
   | { readonly type: 'step.ignored' }
-  /** The code does not know the message, or the message comes from SQL and was not applied. */
+  /** The deployed code does not know the message, or the message was sent from SQL and the machine did not apply it. */
   | { readonly type: 'step.unknown' }
   /** The machine has thrown, has passed its deadline, or has a value that cannot be stored. */
   | { readonly type: 'step.failed' }
-  /** The code cannot read the stored actor: a later version, a missing migration, or an unknown state. */
+  /**
+   * The deployed code cannot read the stored actor, because a later version has written it, a migration is missing, or
+   * its state is unknown.
+   */
   | { readonly type: 'step.unreadable' };
 
 export type DurableActorEffect =
@@ -74,9 +81,11 @@ export type DurableActorEffect =
   | { readonly type: 'erase' }
   /** Respond to the client with an error. The actor stays as it is. */
   | { readonly type: 'refuse' }
-  /** Leave the message in the outbox, and all later ones for this actor. */
+  /** Leave the message in the outbox, together with all later messages for this actor. */
   | { readonly type: 'hold' }
-  /** Keep the message as a dead letter, until a retry or a new owner offers it again. Later messages overtake it. */
+  /**
+   * Set the message aside as a dead letter, until a retry or a new owner delivers it again. Later messages overtake it.
+   */
   | { readonly type: 'keep' }
   /** Commit the deletion of the dead letters. */
   | { readonly type: 'discard' };
@@ -119,7 +128,10 @@ export const durableActorMachine = setup({
     isOutdated: guard('recover', (_context, { isOutdated }) => isOutdated),
     hasDeadLetters: guard('retry', (_context, { hasDeadLetters }) => hasDeadLetters),
     isFinal: guard('step.taken', (_context, { isFinal }) => isFinal),
-    /** No client waits for this step of an active actor, so a refusal would lose its cause. */
+    /**
+     * Whether this is a step of an active actor for which no client waits. If such a step fails, the actor is
+     * suspended, because a refusal would reach no client, and the timer, invocation or message would be lost.
+     */
     hasNoClient: guard(({ step }) => step?.from === 'active' && !isRequestType(step.cause)),
     staysPaused: guard(({ step }) => step?.from === 'paused' && step.cause !== 'resume'),
     wasPaused: cameFrom('paused'),

@@ -2,9 +2,12 @@ import type { AnyActorScope, AnyStateMachine } from 'xstate';
 import { accelerateActors } from '../../runtime/step.ts';
 import type { ProtocolDefinition } from './definition.ts';
 
-/** In `sim` and `check`, users' charts replay their steps through the accelerator (decision 0009). */
+/**
+ * This module lets `sim` and `check` run a user's charts through the accelerator, which records each kind of step that
+ * XState takes, and from then on replays it (decision 0009).
+ */
 
-/** The events about a child. Their types contain its id. */
+/** Matches the events with which XState reports a child's result, error or snapshot. Their types contain its id. */
 export const CHILD_EVENT = /^xstate\.(done\.actor|error\.actor|snapshot)\./;
 
 export const ACCELERATOR_DIFFERS =
@@ -14,7 +17,11 @@ export const ACCELERATOR_DIFFERS =
 const IS_ACCELERATED = Symbol.for('actorum.accelerated');
 const machineStatus = new WeakMap<AnyStateMachine, 'started once' | 'accelerated'>();
 
-/** Lets one actor replay its steps. A machine from a factory may never run again, so the first child goes without. */
+/**
+ * Turns the accelerator on for one actor. The machines of roles and clients are accelerated at once, and any other
+ * machine only when it starts for the second time. A machine that a factory has created may never run again, so
+ * recording its steps could be wasted.
+ */
 export function accelerateActor(
   machine: AnyStateMachine,
   scope: AnyActorScope,
@@ -27,17 +34,21 @@ export function accelerateActor(
     status === 'started once' || machine === client || roles.some(({ node }) => node === machine);
   machineStatus.set(machine, mayRecur ? 'accelerated' : 'started once');
   if (!mayRecur) return;
-  // A plan for the event of a spawned child would never be used again.
+  // An event about a child is accelerated only if the chart names its type. The type contains the child's id, so a step
+  // that was recorded for a spawned child would never be replayed.
   const recurs = (type: string) => !CHILD_EVENT.test(type) || machine.events.includes(type);
   accelerateActors(machine, (own, { type }) => IS_ACCELERATED in own && recurs(type), childActions);
 }
 
-/** A chart that tosses a coin passes for deterministic with a probability of 4^-10. */
+/**
+ * The number of times that the steps are repeated, both with and without the accelerator. A chart that chooses between
+ * two results at random is then mistaken for a deterministic one with a probability of 4^-10.
+ */
 const REPEATS = 10;
 
 /**
- * After stock XState has failed to repeat some steps, tells a mistake of the accelerator from a chart that is not
- * deterministic.
+ * Returns whether the accelerator is to blame after stock XState has failed to reproduce some steps. It is to blame if
+ * it always reproduces their results and stock XState never does. Otherwise the chart is not deterministic.
  * @param repeats takes the steps again, and returns whether they have their first results
  */
 export function isAcceleratorWrong(repeats: (isAccelerated: boolean) => boolean): boolean {

@@ -5,14 +5,14 @@ import { type Cause, NodeActor, type NodeActorOptions, type NodeStep } from './n
 
 type Request = { readonly type: string; readonly [field: string]: unknown };
 
-/** What a client chart needs of a simulated or a real run. */
+/** The dependencies of a `ChartClient`, which a simulated or a real run supplies: time, random numbers and I/O. */
 export type ChartClientDependencies = Pick<NodeActorOptions, 'isStrict' | 'isAccelerated'> & {
   readonly nodes: readonly string[];
   readonly read: Readings;
   /** Starts a timer. @returns a function that cancels it */
   after(delayMs: number, fire: () => void): () => void;
   send(dest: string, body: JsonEvent): void;
-  /** Takes each step in place of `actor.step`. */
+  /** If given, this function is called for each step instead of `actor.step`. */
   performStep?(cause: Cause, actor: NodeActor, read: Readings): NodeStep;
   /** Called after each step, before its messages are sent. */
   onStep(cause: Cause, step: NodeStep, actor: NodeActor): void;
@@ -20,7 +20,11 @@ export type ChartClientDependencies = Pick<NodeActorOptions, 'isStrict' | 'isAcc
   onError(error: unknown): void;
 };
 
-/** @param server the node that the client has asked and whose message has completed the operation, or else the drawn one */
+/**
+ * The callback that receives the reply when a client chart completes an operation.
+ * @param server the node whose message has completed the operation, if the client has sent it a message during this
+ * operation. Otherwise it is the node for which the operation was issued
+ */
 export type OnCompletion = (reply: JsonEvent, server: string) => void;
 
 type OpenOperation = {
@@ -35,10 +39,13 @@ type OpenOperation = {
 export const CLIENT_MUST_COMPLETE =
   "a client must retry, or give up with complete({ type: 'error', code: 0 })";
 
-/** Far above the ids that a chart counts by hand. */
+/** The `msg_id`s of a client's `rpc` calls start after this number, far above any ids that a chart assigns itself. */
 const FIRST_CALL_ID = 1_000_000;
 
-/** Runs the client chart of a protocol, in `sim`, in `test` or in a node. It never crashes, and has no timeout but its own. */
+/**
+ * A `ChartClient` runs the client chart of a protocol for one client, in `sim`, in `test` or inside a node. Unlike a
+ * node, it is never crashed. It adds no timeout, so an operation stays open until the chart completes it.
+ */
 export class ChartClient {
   readonly #actor: NodeActor;
   readonly #deps: ChartClientDependencies;
@@ -59,7 +66,10 @@ export class ChartClient {
     return this.#open;
   }
 
-  /** The nodes that the latest operation has asked since the client last received a message. */
+  /**
+   * The nodes from which the client awaits a reply: those to which it has sent a message for its latest operation since
+   * it last received any message.
+   */
   get awaited(): ReadonlySet<string> {
     return this.#awaited;
   }

@@ -10,11 +10,13 @@ import type { NodeStep } from './node-actor.ts';
 import { roleOf } from './roles.ts';
 
 /**
- * Maelstrom's clients send only the requests of their workload. If a node's role does not take such a request, the node
- * runs the protocol's client chart for that client, and replies with the chart's completion.
+ * The client gateway lets a protocol with a client chart run under Maelstrom, whose clients send only the plain
+ * requests of their workload. If a node's role does not handle such a request, the node runs the client chart on behalf
+ * of that client. It replies with the result with which the chart completes the operation.
  *
- * Each of these charts has an address of its own, which Maelstrom does not know. So their messages travel between the
- * nodes, with that address in the field `actorum_src` or `actorum_dest`. No chart sees these fields.
+ * Each running client chart has its own address, which Maelstrom does not know and cannot route to. So its messages
+ * travel as messages between nodes, with that address in the field `actorum_src` or `actorum_dest`. No chart sees these
+ * fields.
  */
 
 export type ClientGatewayDependencies = {
@@ -34,7 +36,7 @@ export type ClientGatewayDependencies = {
 
 type Message = { readonly src: string; readonly body: JsonEvent };
 
-/** The latest chart of one of Maelstrom's clients. */
+/** A session refers to the client chart that was given the latest request of one Maelstrom client. */
 type Session = {
   readonly address: string;
   /** Shortens the timeout of the open operation; null if the chart is idle. */
@@ -42,14 +44,16 @@ type Session = {
 };
 
 /**
- * How long Maelstrom's clients wait, depending on the workload. A chart is stopped after the longer time, or after the
- * shorter one if its client has sent another request. Its retries would otherwise compete with those of waiting clients.
+ * These are the shortest and the longest time for which Maelstrom's clients wait for a reply, depending on the
+ * workload. A client chart that has not completed its operation is stopped after the longest time, or after the
+ * shortest if its client has already sent another request. Otherwise its retries would compete with those for clients
+ * that still wait.
  */
 const SHORTEST_TIMEOUT_MS = 1000;
 const LONGEST_TIMEOUT_MS = 5000;
 /**
- * The address of a chart is `c` and a number of 15 digits, far above those of Maelstrom's clients. Its remainder by the
- * size of the cluster is the position of its node.
+ * The address of a client chart is `c` and a number of 15 digits, far above the numbers of Maelstrom's clients. That
+ * number modulo the size of the cluster is the index of the node that runs the chart, so any node can route to it.
  */
 const ADDRESS = /^c\d{15}$/;
 const LEAST_NUMBER = 2e14;
@@ -60,9 +64,12 @@ export class ClientGateway {
   readonly #deps: ClientGatewayDependencies;
   /** The running charts, by their addresses. */
   readonly #charts = new Map<string, ChartClient>();
-  /** By the names of Maelstrom's clients. */
+  /** The sessions, by the names of Maelstrom's clients. */
   readonly #sessions = new Map<string, Session>();
-  /** The requests of charts to services, by the `msg_id` that they have on the wire. A service always replies. */
+  /**
+   * The open requests of client charts to services, by the `msg_id` that they have on the wire. An entry is removed by
+   * its reply, which a service always sends.
+   */
   readonly #serviceCalls = new Map<unknown, { readonly address: string; readonly msgId: number }>();
   #lastNumber: number;
   #timerCount = 0;
@@ -75,7 +82,10 @@ export class ClientGateway {
     this.#lastNumber = random - (random % deps.nodes.length) + deps.nodes.indexOf(deps.nodeId);
   }
 
-  /** Takes a message that has arrived. @returns the message for the node's role; null if it was for a client chart */
+  /**
+   * Routes an incoming message either to a client chart or to the node's own chart.
+   * @returns the message for the node's own chart; null if it was for a client chart
+   */
   receive(from: string, wireBody: JsonEvent): Message | null {
     if (SERVICE_NAMES.includes(from)) return this.#receiveFromService(from, wireBody);
     if (!this.#deps.nodes.includes(from)) {
@@ -90,7 +100,7 @@ export class ClientGateway {
     return null;
   }
 
-  /** Sends a message of the node's role. One for a client chart goes to the node that runs it. */
+  /** Sends a message from the node's own chart. A message for a client chart goes to the node that runs that chart. */
   send(dest: string, body: JsonEvent): void {
     const { nodes, send } = this.#deps;
     if (ADDRESS.test(dest))
@@ -102,11 +112,14 @@ export class ClientGateway {
     for (const chart of this.#charts.values()) chart.stop();
   }
 
-  /** Whether this is a request of the workload or of `requests` that the role of this node does not take. */
+  /**
+   * Returns whether a request of this type needs a client chart. It does if the type occurs in the protocol's workload
+   * or `requests`, and the node's own chart does not handle it.
+   */
   #isOperation(type: string): boolean {
     const { roles, workload } = this.#protocol;
     const { nodes, nodeId } = this.#deps;
-    // A wildcard does not count, because it usually only refuses unknown messages.
+    // A wildcard transition does not count as handling the request, because it usually only refuses unknown messages.
     if (type === 'topology' || roleOf(roles, nodes, nodeId).node.events.includes(type)) return false;
     if (typeof workload === 'string' && listWorkloadRequests(workload).includes(type)) return true;
     if (typeof workload === 'object' && workload !== null) {
@@ -180,7 +193,8 @@ export class ClientGateway {
   #sendFromChart(address: string, dest: string, body: JsonEvent): void {
     if (!SERVICE_NAMES.includes(dest)) return this.send(dest, { ...body, actorum_src: address });
     if (body.msg_id === undefined) return this.#deps.send(dest, body);
-    // A service repeats only the `msg_id`, and all charts of this node count theirs from the same number.
+    // The request gets a `msg_id` that is unique on this node. A service's reply identifies its request only by that
+    // id, and all client charts count their ids from the same number.
     const wireId = this.#takeNumber();
     this.#serviceCalls.set(wireId, { address, msgId: body.msg_id as number });
     this.#deps.send(dest, { ...body, msg_id: wireId });

@@ -1,27 +1,33 @@
 /**
- * `send`, `reply` and `complete` only create actions. A plain function that calls one of them drops its result, and neither
- * XState nor TypeScript objects.
+ * This module detects a mistake in a user's chart: an action that is created but never run. `send`, `reply` and
+ * `complete` send nothing themselves, and only return an XState action. A plain function that calls one of them drops
+ * that action, and neither XState nor TypeScript reports it.
  */
 
-/** An action that was created during a step, with the stack of its creator's caller. */
+/** The record of an action that was created during a step. `stack` shows where the user's code has created it. */
 type Created = { readonly name: string; readonly stack?: string; hasRun: boolean };
 
-/** Stacks are expensive. */
+/** The maximum number of created actions that are recorded. Each record needs a stack trace, which is expensive. */
 const MAX_WATCHED = 2000;
 
-/** Each bundle has its own copy of this module, and they share the state. */
+/** The state is kept on `globalThis` under this key, so that the copies of this module in all bundles share it. */
 const KEY = Symbol.for('actorum.plainAction');
 const shared = globalThis as {
   [KEY]?: { isRunning: boolean; isHandling?: boolean; created?: Created[] | undefined };
 };
 shared[KEY] ??= { isRunning: false };
 
-/** Whether the code that runs now belongs to a plain function among the actions of a node. */
+/**
+ * The shared state of the detection. `isRunning` is true while a node runs an action that is a plain function, and
+ * `isHandling` while it runs the function of `handle`. `created` collects actions for `listDroppedActions`.
+ */
 export const plainAction = shared[KEY];
 
 /**
- * Call it when an action is created, and set `hasRun` of its result when the action runs.
- * @throws TypeError with the stack of the creator's caller, if that is a plain action
+ * Records that `send`, `reply` or `complete` has created an action. The caller must set `hasRun` of the result when the
+ * action runs.
+ * @throws TypeError if a plain action or the function of `handle` has made the call, because it would drop the action.
+ * The stack of the error points to that call
  */
 export function noteCreation(name: string, creator: (...args: never[]) => unknown): Created {
   const { isRunning, isHandling, created } = plainAction;
@@ -40,7 +46,7 @@ export function noteCreation(name: string, creator: (...args: never[]) => unknow
   throw error;
 }
 
-/** Runs the function of `handle`, which would also drop an action that it creates. */
+/** Runs the function of `handle`. Meanwhile, creating an action throws, because that function would drop it. */
 export function runHandler<Result>(handler: () => Result): Result {
   plainAction.isHandling = true;
   try {
@@ -51,8 +57,8 @@ export function runHandler<Result>(handler: () => Result): Result {
 }
 
 /**
- * Takes the steps of a failed run, and names each call whose actions never ran. That is only a hint, because a correct
- * chart may create an action that it does not need.
+ * Replays the steps of a failed run, and returns a note for each call of `send`, `reply` or `complete` whose actions
+ * never ran. The notes are only hints, because a correct chart may create an action that it does not need.
  */
 export function listDroppedActions(takeSteps: () => void): string[] {
   const created: Created[] = [];

@@ -28,7 +28,10 @@ export type HandlerArgs<Context, Current, Event, Emitted> = {
   };
 };
 
-/** The result of the function in `handle`. TypeScript accepts unknown fields in a function's result, unless they are `never`. */
+/**
+ * The result of the function in `handle`: the fields of the context that change. Any other field must be `undefined`,
+ * because TypeScript would otherwise accept a misspelt field in a function's result.
+ */
 export type ContextChanges<Context, Changes> = Changes extends object
   ? Changes & { readonly [Field in Exclude<keyof Changes, keyof Context>]: undefined }
   : Changes;
@@ -65,7 +68,8 @@ export function handle<
   ) => ContextChanges<Context, Changes>,
 ): ActionFunction<Context, Current, Event, Params, never, never, never, never, Emitted>;
 /**
- * The same for one type of event. In `setup`, an action may get any event, so this narrows it. Another event is an error.
+ * An action like `handle(handler)` for one type of event, to which it narrows `event`. Use it in `setup`, where an
+ * action is typed for all events of the chart. The action throws if it gets an event of another type.
  *
  * @example
  * setup({ actions: { vote: handle('ask', ({ event }) => ({ votedFor: event.src })) } })

@@ -28,7 +28,10 @@ export type SendEvent<Body = AnyEventObject> = {
 /** The sender of a message, and the id that a reply refers to. */
 export type Sender = { src: string; msg_id?: number };
 
-/** A failure, with one of Maelstrom's codes. After 0 and 13, the operation may still take effect. */
+/**
+ * An error reply, with one of Maelstrom's codes. The codes 0 (timeout) and 13 (crash) are indefinite: the operation may
+ * still take effect.
+ */
 export type ErrorReply = { type: 'error'; code: number; text?: string };
 
 /**
@@ -50,27 +53,33 @@ export type WithoutFields<Event, Omitted> = Event extends unknown
   ? { [Field in keyof Event as Exclude<Field, Omitted>]: Event[Field] }
   : never;
 
-/** An event without the fields that a client adds. */
+/** The body of a request as a user writes it: the event without `src` and `msg_id`, which are added on sending. */
 export type RequestBody<Event> = WithoutFields<Event, 'src' | 'msg_id' | '~reply'>;
 
 /** The event with which a client chart gets its next operation. */
 export type OperationEvent<Request = AnyEventObject, Reply = AnyEventObject> = {
   readonly type: 'operation';
   readonly request: Request;
-  /** The node that `requests` names, or that the workload has drawn. The client may use any other. */
+  /** The node for which `requests` or the workload has issued the operation. The client may use any other node. */
   readonly node: string;
   /** Exists only as a type, for `complete`. */
   readonly '~completion'?: Reply;
 };
 
-/** The replies with which a chart that has these events may complete an operation. Without `clientTypes`, any body fits. */
+/**
+ * The type of the bodies that `complete` accepts in a client chart with these events. If the chart does not use
+ * `clientTypes`, it accepts any body.
+ */
 export type CompletionOf<Event> = [Extract<Event, { type: 'operation' }>] extends [never]
   ? AnyEventObject
   : Extract<Event, { type: 'operation' }> extends { '~completion'?: infer Reply }
     ? Reply
     : AnyEventObject;
 
-/** A message of a node or a client chart, as it arrives. Its reply is another one of the declared messages, or an error. */
+/**
+ * A message from a node or a client chart, as its receiver sees it: the body with its sender. A reply to it must be one
+ * of the declared messages, or an error.
+ */
 export type ReceivedMessage<Message> = Message &
   Sender & {
     /** Exists only as a type, for `reply`. */
@@ -78,7 +87,7 @@ export type ReceivedMessage<Message> = Message &
   };
 
 /**
- * The replies that fit a request.
+ * The type of the replies that a request declares.
  * @typeParam Otherwise those that fit if its type declares none, as with a stored `Sender`
  */
 export type ReplyTo<Request, Otherwise = AnyEventObject> = Request extends unknown
@@ -89,7 +98,7 @@ export type ReplyTo<Request, Otherwise = AnyEventObject> = Request extends unkno
       : Otherwise
   : never;
 
-/** All replies that these events declare. In a chart without such types, any body fits. */
+/** The union of all replies that these events declare. If they declare none, any body is accepted. */
 export type AnyReply<Event> = [ReplyTo<Event, never>] extends [never]
   ? AnyEventObject
   : ReplyTo<Event, never>;
@@ -159,12 +168,17 @@ export type Requests = {
     | RequestEvent<'vv_delete', { key: Json; context: VersionVector }, { vc: VersionVector }>;
 };
 
-/** The requests of a workload with this name. Any other type is a union of `RequestEvent`s already. */
+/**
+ * The requests of a workload. `Workload` is either the name of a built-in one, or itself a union of `RequestEvent`s.
+ */
 export type RequestsOf<Workload> = Workload extends keyof Requests
   ? Requests[Workload]
   : Workload & EventObject;
 
-/** The operations of a client chart. In `ryw-kv`, the chart adds the index of its last write itself. */
+/**
+ * The operations that a client chart gets in a workload. They have no `last_write_index`, because in `ryw-kv` the chart
+ * must track the index of its last write itself.
+ */
 export type OperationOf<Workload> = WithoutFields<RequestBody<RequestsOf<Workload>>, 'last_write_index'>;
 
 /**

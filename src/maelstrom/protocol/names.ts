@@ -13,7 +13,10 @@ import { counted } from '../../util/format.ts';
 import { UsageError } from '../../util/usage.ts';
 import { hasTransitionFor, listCharts, listClients, type ProtocolDefinition } from './definition.ts';
 
-/** A protocol runs only if XState can resolve every name in its charts. */
+/**
+ * This module finds misspelt names in the charts of a protocol, such as those of actions, guards and states. A protocol
+ * runs only if XState can resolve every name.
+ */
 
 /**
  * Checks the names in the charts of nodes, clients and the model, and in their child machines.
@@ -29,7 +32,10 @@ export function requireKnownNames(protocol: ProtocolDefinition): void {
   requireTestedStates(protocol);
 }
 
-/** `stateIn` is always false for a misspelt state. XState itself refuses an unknown `#id`. */
+/**
+ * Checks that each `stateIn` guard names a state of some chart, because the guard is silently false for a misspelt
+ * state. An `#id` needs no check, since XState itself refuses an unknown one.
+ */
 function requireTestedStates(protocol: ProtocolDefinition): void {
   const roots = listRoots(protocol);
   const listTested = (guard: unknown): StateValue[] => {
@@ -64,8 +70,8 @@ function suggestState(roots: readonly AnyStateNode[], value: StateValue): string
 }
 
 /**
- * Describes the `requests` that every state ignores, for the list of what was not checked. Without a workload, a request
- * needs no reply, so nothing else would name a misspelt one.
+ * Returns a description of each type in `requests` for which no state has a transition. These appear in the list of
+ * what was not checked. Without a workload, a request needs no reply, so nothing else would reveal a misspelt type.
  */
 export function listUnhandledRequests(protocol: ProtocolDefinition): string[] {
   if (protocol.workload !== null || protocol.client !== null) return [];
@@ -86,12 +92,13 @@ export function listUnhandledRequests(protocol: ProtocolDefinition): string[] {
 }
 
 /**
- * Returns `matches` and `hasTag` for the snapshots that properties get. XState's own return false for a misspelt name, so
- * an invariant would always hold. These throw if no chart of the protocol has the state or the tag.
+ * Returns strict versions of `matches` and `hasTag`, for the snapshots that properties get. They throw if no chart of
+ * the protocol has the state or the tag. XState's own versions return false for a misspelt name, so an invariant could
+ * hold vacuously.
  */
 export function createCheckedMethods(protocol: ProtocolDefinition) {
   let roots: AnyStateNode[] | undefined;
-  /** A function can also spawn a machine that no config mentions. */
+  /** Returns the root states of all charts, and of the snapshot's own machine, which no config may mention. */
   function rootsFor({ machine }: AnyMachineSnapshot): AnyStateNode[] {
     roots ??= listRoots(protocol);
     return [machine.root, ...roots];
@@ -124,14 +131,15 @@ function hasState({ states }: AnyStateNode, value: StateValue = {}): boolean {
   return key in states && hasState(states[key]!, rest.join('.'));
 }
 
-/** `fail` ends the step of the node that is running. It is null between steps. */
+/** The step that a node is taking now. `fail` aborts it with an error, and is null between steps. */
 export const runningStep: { fail: ((problem: string) => never) | null } = { fail: null };
 
 const watchedMachines = new WeakSet<AnyStateMachine>();
 
 /**
- * Checks the names that only a function of the chart contains, such as `enqueue('count')`, when a step uses them. Call it
- * for each machine that starts, since a function can also spawn a machine that no config mentions.
+ * Makes a step fail when it uses an action, guard, actor or delay that the machine does not implement. This finds the
+ * names that occur only inside functions, such as `enqueue('count')`, and so cannot be checked in advance. Call it for
+ * each machine that starts, since a function can also spawn a machine that no config mentions.
  */
 export function watchNames(machine: AnyStateMachine): void {
   if (watchedMachines.has(machine)) return;

@@ -19,27 +19,32 @@ export function createClaim<T, E>(
   return Object.assign(Object.defineProperty(holds.bind(null), 'name', { value: name }), { kind, holds });
 }
 
-/** Holds in every reachable state. */
+/** Declares an invariant: a condition that must hold in every reachable state. */
 export function always<T, E>(name: string, holds: Claim<T, E>['holds']): Claim<T, E> {
   return createClaim('always', name, holds);
 }
 
-/** Holds in at least one state. Guards against a check that explores nothing. */
+/** Declares a condition that must hold in at least one state. It guards against a check that explores nothing. */
 export function sometimes<T, E>(name: string, holds: Claim<T, E>['holds']): Claim<T, E> {
   return createClaim('sometimes', name, holds);
 }
 
 /**
- * In a protocol: after any history of faults, it holds at some moment once messages arrive promptly and timers fire when
- * they are due (Dwork, Lynch and Stockmeyer, "Consensus in the Presence of Partial Synchrony", 1988).
+ * Declares a liveness property: a condition that must become true at some moment.
  *
- * In a scenario: it holds at some moment of every run in which all events arrive and all timers fire.
+ * In a protocol, it must do so after any history of faults, once messages arrive promptly and timers fire when they are
+ * due (Dwork, Lynch and Stockmeyer, "Consensus in the Presence of Partial Synchrony", 1988).
+ *
+ * In a scenario, it must do so in every run in which all events arrive and all timers fire.
  */
 export function eventually<T, E>(name: string, holds: Claim<T, E>['holds']): Claim<T, E> {
   return createClaim('eventually', name, holds);
 }
 
-/** Like `eventually`, but it must also stay true, as convergence requires. Only for protocols. */
+/**
+ * Declares a condition that must become true, as with `eventually`, and then stay true, as convergence requires. Only
+ * protocols can use it.
+ */
 export function eventuallyAlways<T, E>(name: string, holds: Claim<T, E>['holds']): Claim<T, E> {
   return createClaim('eventuallyAlways', name, holds);
 }

@@ -23,7 +23,10 @@ export type CoreParts = Parameters<NonNullable<NodeOptions['createCore']>>;
 
 type ChartTimer = { readonly name: string; readonly dueMs: number };
 
-/** The one timer that serves all chart timers. After a stall, Node would fire separate timers out of order. */
+/**
+ * The name of the single host timer that drives all timers of the chart. With a separate timer for each, Node would
+ * fire them out of order after a stall.
+ */
 const TIMER_NAME = 'protocol';
 
 export type ProtocolDependencies = NodeActorOptions & {
@@ -33,7 +36,10 @@ export type ProtocolDependencies = NodeActorOptions & {
   readonly runsClientCharts?: boolean;
   /** Returns 32 random bits, which differ between nodes and between restarts. */
   drawSeed(): number;
-  /** Takes each step in place of `actor.step`, so that the caller can record it, or replace its readings. */
+  /**
+   * If given, this function is called for each step instead of `actor.step`. It lets the caller record the step, or
+   * replace the clock values and random numbers that the chart reads.
+   */
   performStep?(id: string, cause: Cause, actor: NodeActor, read: Readings): NodeStep;
   /** Called after each step, before its messages are sent. */
   onStep?(id: string, cause: Cause, step: NodeStep, actor: NodeActor): void;
@@ -44,8 +50,8 @@ export type ProtocolDependencies = NodeActorOptions & {
 };
 
 /**
- * Runs a user's chart behind the I/O chart. A message is sent only when all earlier changes to durable fields are on
- * disk.
+ * A `ProtocolReplica` runs a user's chart as a node, behind the chart that handles Maelstrom's I/O. It sends a message
+ * only when all earlier changes to durable fields are on disk.
  */
 export class ProtocolReplica implements Replica, NodeCore {
   readonly kind = 'protocol';
@@ -101,7 +107,8 @@ export class ProtocolReplica implements Replica, NodeCore {
     this.#startCause = {
       type: 'start',
       input: { id, nodes, stored: Object.fromEntries(durableFields) },
-      // A node without a disk cannot know its earlier ids, so each start takes a random range.
+      // The ids of `rpc` calls must not repeat after a restart. A node without a disk cannot know its earlier ids, so
+      // each start takes a random range.
       lastCallId: Math.floor(readSource('crypto') * 1e12) * 1000,
     };
     if (protocol.client === null || !deps.runsClientCharts) return;
@@ -154,7 +161,7 @@ export class ProtocolReplica implements Replica, NodeCore {
   stop(): void {
     this.#hasStopped = true;
     this.#gateway?.stop();
-    // These messages may depend on fields that are now never stored.
+    // Unsent messages are dropped, because they may depend on durable fields that will now never be stored.
     if (this.#isDurable) this.#outbox = [];
   }
 
@@ -243,7 +250,10 @@ export class ProtocolReplica implements Replica, NodeCore {
   }
 }
 
-/** The clocks and the random numbers of one chart. @param drawSeed returns 32 random bits */
+/**
+ * Returns the function from which one chart reads its clocks and its random numbers.
+ * @param drawSeed returns 32 random bits
+ */
 export function createReadings(
   ports: Pick<CoreParts[3], 'nowMs' | 'wallMs'>,
   drawSeed: () => number,

@@ -1,22 +1,25 @@
 import type { AnyStateMachine, ContextFrom } from 'xstate';
 
-/** What a crash does to a node: it restarts, it stays down, or the node never crashes. */
+/** The failure model of a node: it restarts after a crash, it stays down, or it never crashes. */
 export type Failures = 'crash-recovery' | 'crash-stop' | 'none';
 
 /** How many nodes may stay down or cut off while the service goes on: a number, or fewer than half. */
 export type Tolerance = number | 'minority';
 
-/** One item of `roles` in `protocol`. */
+/** The options of one role in `protocol({ roles })`. A role is a group of nodes that run the same chart. */
 export type RoleOptions<M> = {
   /** The chart that the nodes of this role run. */
   readonly node: M;
-  /** The number of these nodes. The last role takes all remaining nodes, so its count is only a default. Default: 1. */
+  /**
+   * The number of nodes in this role. The last role takes all remaining nodes, so its count only sets the default size
+   * of the cluster. Default: 1.
+   */
   readonly count?: number;
   /** The context fields that survive a crash, and come back as `input.stored`. They must be JSON. Default: none. */
   readonly durable?: readonly (M extends AnyStateMachine ? keyof ContextFrom<M> & string : never)[];
-  /** Default: the `failures` of the protocol. */
+  /** The failure model of this role's nodes. Default: the `failures` of the protocol. */
   readonly failures?: Failures;
-  /** The service goes on while any so many nodes of this role stay down or cut off. Default: 0. */
+  /** The number of this role's nodes that may stay down or cut off while the service remains available. Default: 0. */
   readonly tolerates?: Tolerance;
 };
 
@@ -38,8 +41,8 @@ export type RoleMembers<Role extends string = string> = {
 type Counted = Pick<ProtocolRole, 'name' | 'count'>;
 
 /**
- * Gives each role its nodes, in the order of both lists. Every node gets the same list with `init`, so all of them
- * agree on the result without a message.
+ * Assigns the nodes to the roles in order: each role takes the next `count` nodes, and the last role takes the rest.
+ * Every node gets the same list of nodes with `init`, so all of them agree on the result without a message.
  */
 export function assignRoles<Role extends Counted>(
   roles: readonly Role[],
@@ -70,7 +73,10 @@ export function membersByRole(roles: readonly Counted[], nodes: readonly string[
   ) as unknown as RoleMembers;
 }
 
-/** `viewServer n1; server n2, n3`. It is empty for a protocol with a single `node`. */
+/**
+ * Describes the nodes of each role, as in `viewServer n1; server n2, n3`. The text is empty for a protocol with a
+ * single `node`.
+ */
 export function describeMembers(roles: readonly Counted[], nodes: readonly string[]): string {
   return Object.entries(membersByRole(roles, nodes))
     .map(([role, members]) => `${role} ${members.join(', ')}`)

@@ -30,7 +30,7 @@ export type RunDescription = {
   readonly notes: readonly string[];
 };
 
-/** The most events before the recovery, which a shrunk run hardly exceeds, and the most rows at each end of it. */
+/** Row limits of a printed run: under faults, and at the start and the end of the recovery. */
 export const MAX_ROWS = { underFaults: 400, recoveryStart: 40, recoveryEnd: 8 };
 export const NOT_ALL_STEPS = {
   timeMs: 0,
