@@ -1,7 +1,15 @@
 import { least } from 'd3-array';
 import { type AnyActor, type AnyEventObject, type AnyMachineSnapshot, createActor } from 'xstate';
 import { type NamedAction, pendingOf, timerOf } from './pending.ts';
-import { beforeStart, createEventLimit, IDLE, internalsOf, isNamedAction, mute } from './sandbox.ts';
+import {
+  beforeStart,
+  createEventLimit,
+  createMicrostepLimit,
+  IDLE,
+  internalsOf,
+  isNamedAction,
+  mute,
+} from './sandbox.ts';
 import { schedule } from './schedule.ts';
 import { serializeExactly } from './serialize.ts';
 import { withFixedReadings } from './stepper.ts';
@@ -54,10 +62,12 @@ class Replay {
   readonly #children: AnyActor[] = [];
   readonly #childIds: string[] = [];
   #countEvent = createEventLimit();
+  #countMicrostep = createMicrostepLimit();
 
   /** @returns false if the actor cannot take this step */
   take({ via, state, eventless }: Visit, input: unknown, timeMs: number): boolean {
     this.#countEvent = createEventLimit();
+    this.#countMicrostep = createMicrostepLimit();
     try {
       if (via === null) this.#start(state, input);
       else if (timerOf(via.event) !== undefined) this.#clock.advanceTo(timeMs);
@@ -95,6 +105,7 @@ class Replay {
     parent.system.inspect((inspection) => {
       if (inspection.type === '@xstate.event') this.#countEvent(inspection.event);
       const actor = inspection.actorRef as AnyActor;
+      if (inspection.type === '@xstate.microstep' && actor._parent !== parent) this.#countMicrostep();
       if (inspection.type === '@xstate.microstep' && actor._parent === parent)
         for (const { eventType, source } of inspection._transitions)
           if (eventType === '') this.#actual.eventless.push(source.id);

@@ -43,6 +43,16 @@ export function createEventLimit(most = MAX_MICROSTEPS): (event: AnyEventObject)
   };
 }
 
+/** Returns a function that counts the microsteps of child machines in one step. Its error stops a child that loops. */
+export function createMicrostepLimit(): () => void {
+  let count = 0;
+  return () => {
+    count += 1;
+    if (count > MAX_MICROSTEPS)
+      throw new Error(`child machines take more than ${formatNumber(MAX_MICROSTEPS)} microsteps in one step`);
+  };
+}
+
 export function internalsOf(actor: AnyActor): Internals {
   return actor as unknown as Internals;
 }
@@ -58,15 +68,17 @@ export function isNamedAction({ type, exec }: ResolvedAction, { implementations 
 }
 
 /**
- * Removes the side effects of an actor that is being created. A machine then executes no custom action. Any other logic
- * never starts, and only reports its first snapshot.
+ * Removes the side effects of an actor that is being created. A machine then executes no custom action, and sends nothing
+ * to the running actors of the application. Any other logic never starts, and only reports its first snapshot.
  */
 export function mute(actor: AnyActor, onAction?: (action: ResolvedAction) => void): void {
   const { _actorScope: scope, _syncSnapshot: reportsSnapshots } = internalsOf(actor);
   const execute = scope.actionExecutor;
   scope.actionExecutor = (action) => {
     onAction?.(action);
-    if (INTERNAL_ACTIONS.test(action.type)) execute(action);
+    if (!INTERNAL_ACTIONS.test(action.type)) return;
+    const { system = actor.system } = Object(Object(action.params).to);
+    if (system === actor.system) execute(action);
   };
   if (runsMachine(actor)) return;
   let isStarted = false;

@@ -10,7 +10,15 @@ import {
 import { toChild } from './children.ts';
 import { noteMissing } from './missing.ts';
 import type { StartedChild } from './pending.ts';
-import { beforeStart, createEventLimit, IDLE, internalsOf, mute, runsMachine } from './sandbox.ts';
+import {
+  beforeStart,
+  createEventLimit,
+  createMicrostepLimit,
+  IDLE,
+  internalsOf,
+  mute,
+  runsMachine,
+} from './sandbox.ts';
 
 export type OnMicrostep = (microstep: InspectedMicrostepEvent) => void;
 
@@ -35,6 +43,7 @@ export class StepSystem {
   readonly #created = new Set<AnyActor>();
   #activity: Activity | undefined;
   #countEvent = createEventLimit();
+  #countMicrostep = createMicrostepLimit();
   /** The `systemId` of an actor that the running step has not found. */
   #absentId: string | undefined;
 
@@ -59,6 +68,7 @@ export class StepSystem {
   /** Calls a function that takes a step, and records in `activity` what the actors do meanwhile. */
   run(activity: Activity, step: () => void): void {
     [this.#activity, this.#absentId, this.#countEvent] = [activity, undefined, createEventLimit()];
+    this.#countMicrostep = createMicrostepLimit();
     let hasFailed = true;
     try {
       step();
@@ -104,6 +114,7 @@ export class StepSystem {
   #inspect(inspection: InspectionEvent): void {
     const actor = inspection.actorRef as AnyActor;
     if (inspection.type === '@xstate.microstep' && actor === this.self) this.#onMicrostep?.(inspection);
+    if (inspection.type === '@xstate.microstep' && actor !== this.self) this.#countMicrostep();
     if (inspection.type === '@xstate.event' && actor !== this.self) this.#countEvent(inspection.event);
     if (inspection.type !== '@xstate.actor') return;
     this.#created.add(actor);

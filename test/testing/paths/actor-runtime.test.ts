@@ -3,9 +3,11 @@ import {
   type AnyStateMachine,
   assign,
   cancel,
+  createActor,
   createMachine,
   fromCallback,
   fromPromise,
+  fromTransition,
   raise,
   sendParent,
   sendTo,
@@ -120,6 +122,24 @@ describe('a child machine', () => {
     const invoke = { src: fromPromise(async () => calls.push('promise')) };
     pathsOf(createPage({ entry: () => calls.push('entry'), invoke, after: { 5: 'b' } }));
     expect(calls).toEqual([]);
+  });
+
+  it('sends nothing to a running actor of the application, and neither does its parent', () => {
+    const store = createActor(fromTransition((count: number) => count + 1, 0)).start();
+    const entry = sendTo(store, { type: 'save' });
+    // With a timer in the child, a started actor takes the path, too.
+    const src = create({ entry, after: { 5: {} } });
+    const machine = create({
+      initial: 'a',
+      states: { a: { on: { go: 'b' } }, b: { entry, invoke: { src } } },
+    });
+    expect([namesOf(machine), store.getSnapshot().context]).toEqual([['go'], 0]);
+  });
+
+  it('makes a path abstract if its eventless transitions never end without its input', () => {
+    const guard = ({ context }: { context: { left: number } }) => context.left !== 0;
+    const always = { guard, actions: assign({ left: ({ context }) => context.left - 1 }) };
+    expect(namesOf(createPage({ always }))).toContain('abstract: open, done [signIn is a stub]');
   });
 
   it('makes a path abstract if it would interfere later, and a stub makes it real', () => {

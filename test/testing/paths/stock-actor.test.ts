@@ -79,18 +79,38 @@ function replay(machine: AnyStateMachine, path: RealPath<AnyStateMachine>): void
   }
 }
 
+/**
+ * A search with `all` throws if timers can fire in too many orders. The default suite of that machine is compared
+ * instead. Any other error fails the test.
+ */
+function findPaths(machine: AnyStateMachine, all: boolean, onCutOff: () => void) {
+  if (!all) return pathsOf({ machine, maxStates: 30 }).paths;
+  // A function in `serialize` merges most states, so that the search with `all` ends.
+  const serialize = ({ value }: AnyMachineSnapshot) => JSON.stringify(value);
+  try {
+    return pathsOf({ machine, maxStates: 1000, all, serialize }).paths;
+  } catch (error) {
+    const { message } = error as Error;
+    if (!/^The search .*was cut off after/m.test(message) || message.includes('A step throws')) throw error;
+    onCutOff();
+    return pathsOf({ machine, maxStates: 1000, serialize }).paths;
+  }
+}
+
 /** `MACHINES=5000` runs a campaign. */
 const MACHINES = Number(process.env.MACHINES ?? 200 * MORE);
 
 it('a started actor agrees with every step of every real path', { timeout: 300 * MACHINES }, () => {
-  const counts = { real: 0, abstract: 0, withChild: 0, withWait: 0 };
+  const counts = { real: 0, abstract: 0, withChild: 0, withWait: 0, cutOff: 0 };
   const tapes = fc.uint8Array({ minLength: 100, maxLength: 500, size: 'max' });
   const property = fc.property(fc.noBias(tapes), fc.integer({ min: 0, max: 9 }), (bytes, mode) => {
     const all = mode === 9;
     const machine = randomActor(new Tape(bytes), all ? 1 : 3);
-    // A function in `serialize` merges most states, so that the search with `all` ends.
-    const serialize = ({ value }: AnyMachineSnapshot) => JSON.stringify(value);
-    const { paths } = pathsOf({ machine, maxStates: all ? 1000 : 30, ...(all && { all, serialize }) });
+    const paths = findPaths(machine, all, () => {
+      counts.cutOff += 1;
+      // About one machine in 2,500 is cut off.
+      expect(counts.cutOff, 'searches that were cut off').toBeLessThanOrEqual(2 + MACHINES / 500);
+    });
     expect(new Set(paths.map(({ name }) => name)).size).toBe(paths.length);
     for (const path of paths) {
       counts[path.kind] += 1;
@@ -102,6 +122,7 @@ it('a started actor agrees with every step of every real path', { timeout: 300 *
     }
   });
   fc.assert(property, { numRuns: MACHINES, endOnFailure: true });
+  if (process.env.MACHINES) process.stdout.write(`${JSON.stringify(counts)}\n`);
   // Calling every path abstract would pass the comparison.
   expect(counts.real).toBeGreaterThan(counts.abstract);
   expect(Math.min(counts.withChild, counts.withWait)).toBeGreaterThan(MACHINES / 4);
