@@ -67,9 +67,11 @@ export function pathsOf<M extends AnyStateMachine>(
   const { real } = exploration;
   checkNames(real);
   const gaps = withFixedReadings(() => findGaps(exploration));
-  const plans = withoutConsole(() => planPaths(exploration));
+  const isFailure = hasFailed(exploration, gaps);
+  // A search that was cut off may have thousands of long paths, and a failed call returns none of them.
+  const plans = isFailure ? [] : withoutConsole(() => planPaths(exploration));
   const report = withFixedReadings(() => formatReport(exploration, gaps, plans));
-  if (hasFailed(exploration, gaps)) {
+  if (isFailure) {
     const [failure] = real.failures.values();
     throw new Error(report, failure && 'cause' in failure ? { cause: failure.cause } : {});
   }

@@ -142,6 +142,19 @@ describe('a child machine', () => {
     expect(namesOf(createPage({ always }))).toContain('abstract: open, done [signIn is a stub]');
   });
 
+  it('does not run again for the paths of a search that has failed', () => {
+    let starts = 0;
+    const src = create({ context: () => ({ start: ++starts }), after: { 5: {} } });
+    const count = { actions: assign({ count: ({ context }) => context.count + 1 }) };
+    const machine = create({ context: { count: 0 }, invoke: { src }, on: { count } });
+    const countStarts = (maxStates: number) => {
+      starts = 0;
+      expect(() => pathsOf({ machine, all: true, maxStates })).toThrow(`cut off after ${maxStates} states`);
+      return starts;
+    };
+    expect(countStarts(100)).toBe(countStarts(10));
+  });
+
   it('makes a path abstract if it would interfere later, and a stub makes it real', () => {
     const echo = create({ on: { ping: { actions: sendParent({ type: 'pong' }) } } });
     const waiting = { entry: sendTo('echo', { type: 'ping' }), on: { pong: 'idle' } };
