@@ -270,8 +270,10 @@ export class JobQueue {
     const wasSlow = actor.isSlow;
     actor.isSlow = ms >= SLOW_MS;
     if (!wasSlow) {
-      this.#slowCreditMs = this.#slowActors.size > 0 ? this.#slowCreditMs + ms : 0;
-      return;
+      const hasSlowWaited = this.#slowActors.size > 0;
+      this.#slowCreditMs = hasSlowWaited ? this.#slowCreditMs + ms : 0;
+      // The sequence in which an actor turns slow counts as a slow actor's turn, unless one has waited for it.
+      if (hasSlowWaited || !actor.isSlow) return;
     }
     this.#slowCreditMs = Math.max(0, this.#slowCreditMs) - ms;
     if (this.#slowCreditMs >= 0) return;
