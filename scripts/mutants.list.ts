@@ -973,6 +973,14 @@ export const MUTANTS: readonly Mutant[] = [
     title: 'serves webhooks beside an import',
   },
   {
+    name: 'a caller waits after a slow step, although the executor is mostly idle',
+    file: 'src/server/actors/owner/step-scheduler.ts',
+    search: 'this.#deps.queue.noteBatch(reports);',
+    replace: '',
+    test: 'test/server/testing/simulator/load.test.ts',
+    title: 'arrive without a gap',
+  },
+  {
     name: 'a new leader drops the events that have waited at it',
     file: 'src/server/stores/raft/raft-actors.ts',
     search: "snapshot.matches('leader')",

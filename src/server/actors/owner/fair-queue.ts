@@ -28,8 +28,8 @@ const QUANTUM_MS = 25;
  * A hierarchical round-robin queue. At each level the flows take turns, so neither a flow with many items nor a group of
  * many flows starves the others. An item can wait in several flows, and is served by the first that reaches it.
  *
- * If `serve` is told how long the work took, the flows share that time instead: the one that has used the least goes
- * first (Goyal et al. 1996, "Start-time Fair Queueing", with the virtual time of Bennett and Zhang's WF²Q+).
+ * If `serve` is told how long the work took, the flows below the top level share that time instead: the one that has used
+ * the least goes first (Goyal et al. 1996, "Start-time Fair Queueing", with the virtual time of Bennett and Zhang's WF²Q+).
  */
 export class FairQueue<T> {
   readonly #root = createBranch<T>([], null);
@@ -104,11 +104,21 @@ export class FairQueue<T> {
       const child = children.get(key);
       if (child === undefined) break;
       if (children.size > 1 && children.delete(key)) children.set(key, child);
-      child.dueMs += ms;
-      branch.virtualMs += ms / children.size;
+      if (branch !== this.#root) {
+        child.dueMs += ms;
+        branch.virtualMs += ms / children.size;
+      }
       branch = child;
     }
     this.delete(item);
+  }
+
+  /**
+   * Shortens the wait of the flows that have used more than their share, by a time in which no work was done. Otherwise
+   * they would wait many times too long for a flow whose items take little time, but arrive without a gap.
+   */
+  noteIdleTime(ms: number): void {
+    if (ms > 0) for (const branch of this.#root.children.values()) advanceFlows(branch, ms);
   }
 
   /** Serves and returns the next item of a flow that is below its quotas. */
@@ -149,6 +159,19 @@ function removeBranch<T>({ flow, dueMs }: Branch<T>, parent: Branch<T>): void {
   else if (dueMs > parent.virtualMs) {
     parent.debts ??= new Map();
     parent.debts.set(key, dueMs);
+  }
+}
+
+/** Moves the flows that are due first towards the others, by up to `ms` at each level. */
+function advanceFlows<T>(branch: Branch<T>, ms: number): void {
+  const { children } = branch;
+  if (branch.virtualMs === 0 || children.size === 0) return;
+  let firstMs = Number.POSITIVE_INFINITY;
+  for (const { dueMs } of children.values()) firstMs = Math.min(firstMs, dueMs);
+  branch.virtualMs = Math.max(branch.virtualMs, firstMs + ms);
+  for (const child of children.values()) {
+    child.dueMs = Math.max(child.dueMs, firstMs + ms);
+    advanceFlows(child, ms);
   }
 }
 

@@ -97,6 +97,8 @@ export class JobQueue {
   #hasFastActorRun = false;
   /** How much longer the others have run than the slow actors that have waited for them. Negative during their pause. */
   #slowCreditMs = 0;
+  /** The wall-clock time at which the results of the latest batch arrived. */
+  #batchEndedMs = Number.POSITIVE_INFINITY;
 
   constructor(store: ActorStore, deps: OwnerDependencies) {
     this.#store = store;
@@ -258,6 +260,14 @@ export class JobQueue {
    */
   endSequence(actor: LoadedActor, flow: Flow, steps: readonly StepReport[] = []): void {
     this.#queueOf(actor).serve(actor, flow, sumDurations(steps));
+  }
+
+  /** Records how long the executor has run no steps since the previous batch. Call it before `endSequence`. */
+  noteBatch(reports: readonly (readonly StepReport[])[]): void {
+    const nowMs = this.#deps.wallMs();
+    const busyMs = reports.reduce((sum, steps) => sum + sumDurations(steps), 0);
+    this.#fastActors.noteIdleTime(nowMs - this.#batchEndedMs - busyMs);
+    this.#batchEndedMs = nowMs;
   }
 
   /** Records how long an actor's steps took. If it was a slow actor's turn and others have work, all slow actors pause. */

@@ -133,6 +133,7 @@ export class StepScheduler {
   onSteps(reports: readonly (readonly StepReport[])[]): void {
     const batch = this.#batch ?? [];
     this.#batch = null;
+    this.#deps.queue.noteBatch(reports);
     for (const [position, running] of batch.entries()) {
       const sequenceReports = reports[position] ?? [];
       const taken = this.#takeReports(running, sequenceReports);

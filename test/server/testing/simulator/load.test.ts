@@ -53,6 +53,11 @@ it('shares the time of the executor, and not its steps', async () => {
   await check(beside(webhooks(10, 40), { ...job(30, 500), pace: { workers: 1 } }));
 });
 
+it('serves slow steps beside cheap ones that arrive without a gap', async () => {
+  const reports: Program = { ...job(6, 500), pace: { workers: 2 } };
+  await check({ ...beside(webhooks(25, 0.1), reports), batchMs: 50 });
+});
+
 it('completes an import for one slow actor beside an import for many', async () => {
   await check(beside(webhooks(1, 1), job(20, 460, 'hot'), job(150, 130)));
 });

@@ -42,12 +42,14 @@ export class LoadCluster {
   /** Steps take so many times as long as their events say. */
   slowdown = 1;
   readonly #schedule: Schedule;
+  readonly #batchMs: number;
   readonly #servers = new Map<string, Server>();
 
-  constructor(schedule: Schedule, prng: Prng, { nodes, syncMs }: Scenario) {
+  constructor(schedule: Schedule, prng: Prng, { nodes, syncMs, batchMs = 0 }: Scenario) {
     const names = Array.from({ length: nodes }, (_, at) => `n${at + 1}`);
     const network = new Network(schedule, prng.fork(), new Trace());
     this.#schedule = schedule;
+    this.#batchMs = batchMs;
     this.hosts = names.map((name) => {
       const host = new SimulatedHost(name, names, {
         schedule,
@@ -162,7 +164,10 @@ export class LoadCluster {
     const executor = new Executor(
       (listener, reportsTasks) =>
         launch(
-          { ...listener, onReports: (reports) => after(aheadMs(), () => listener.onReports(reports)) },
+          {
+            ...listener,
+            onReports: (reports) => after(aheadMs() + this.#batchMs, () => listener.onReports(reports)),
+          },
           reportsTasks,
         ),
       { timers, defer },

@@ -35,6 +35,8 @@ export type Scenario = {
   readonly nodes: 1 | 3;
   /** The longest time of a disk's sync, which is the cost of a commit. */
   readonly syncMs: number;
+  /** The time that a batch takes besides its steps. Default: 0. */
+  readonly batchMs?: number;
   readonly programs: readonly Program[];
   readonly disturbance: Disturbance;
 };
