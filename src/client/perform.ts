@@ -31,6 +31,8 @@ export type ChangeOptions = CallOptions & {
 const LONGEST_TIMEOUT_MS = 30_000;
 /** After an overload, a call waits as long as the node has asked, and so many times as long after further ones. */
 const BACKOFF_FACTOR = 2;
+/** A write waits only for this share of `timeoutMs` to find out whether a failed node has returned. */
+const FAILED_PROBE_SHARE = 0.25;
 /** What a page of a list counts for in the window. It may have 4 MiB, and no batch limits the total of such responses. */
 const PAGE_LENGTH = 125_000;
 
@@ -172,15 +174,18 @@ export async function perform(
   );
 }
 
-/** Returns whether a node responds. A silent one takes at most half of the remaining time, and then counts as failed. */
+/**
+ * Returns whether a node responds. A silent one takes at most half of the remaining time, and then counts as failed. It
+ * does so after an abort, too, or each write with a short signal would wait for it in vain.
+ */
 async function probe(pool: ConnectionPool, lifetime: Lifetime, node: ClusterNode): Promise<boolean> {
   const startedAtMs = nowMs();
-  const response = await lifetime.wait<Exchanged>(
-    Math.min(pool.options.timeoutMs, lifetime.usableMs / 2),
-    (done) => pool.batches.exchange(node, HEALTH_REQUEST, false, done),
+  const timeoutMs = pool.options.timeoutMs * (node.failures > 0 ? FAILED_PROBE_SHARE : 1);
+  const response = await lifetime.wait<Exchanged>(Math.min(timeoutMs, lifetime.usableMs / 2), (done) =>
+    pool.batches.exchange(node, HEALTH_REQUEST, false, done),
   );
   const responds = response !== undefined && 'status' in response && response.status < 500;
-  if (!responds && !lifetime.isOver) pool.nodes.failed(node, startedAtMs);
+  if (!responds) pool.nodes.failed(node, startedAtMs);
   return responds;
 }
 

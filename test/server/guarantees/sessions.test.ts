@@ -124,6 +124,29 @@ describe('a default client of the conflict store', () => {
     expect(await client.put('cart', 'tea')).toMatchObject({ stale: true });
     expect(new Set(silenced)).toEqual(new Set(['GET']));
   });
+
+  it('avoids a silent node for which an aborted write has waited', async () => {
+    const { cluster } = await startPartitioned('lww');
+    let [reached, probes] = [cluster.url('n1'), 0];
+    let own: string | undefined;
+    const controller = new AbortController();
+    const client = open(['http://a', 'http://b'], {
+      fetch(url, init) {
+        const { origin, pathname } = new URL(String(url));
+        own ??= origin;
+        if (origin === own) return fetch(reached + pathname, init);
+        if (pathname === '/health') probes += 1;
+        queueMicrotask(() => controller.abort());
+        return new Promise(() => {});
+      },
+    });
+    await client.put('cart', 'milk');
+    reached = cluster.url('n2');
+    await expect(client.put('cart', 'tea', { signal: controller.signal })).rejects.toMatchObject({
+      applied: false,
+    });
+    expect([await client.put('cart', 'tea'), probes]).toMatchObject([{ stale: true }, 1]);
+  });
 });
 
 describe('a session of the conflict store', () => {
