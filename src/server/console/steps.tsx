@@ -33,7 +33,8 @@ export async function withLaterSteps(path: string, known: readonly ShownStep[], 
   for await (const { items, truncated } of pagesOf(path, known.at(-1)?.index ?? 0, { ...RICH, signal })) {
     const later = items.map((step) => ({ ...inlineTypeTags(step), event: inlineTypeTags(step.event) }));
     // After a gap, or a new actor with the same id, the earlier steps do not lead to these.
-    steps = [...(truncated || items[0]?.cause === 'create' ? [] : steps), ...later].slice(-MAX_SHOWN);
+    const isNew = items[0]?.cause === 'create' || items[0]?.earlierEvents?.[0]?.type === 'xstate.init';
+    steps = [...(truncated || isNew ? [] : steps), ...later].slice(-MAX_SHOWN);
   }
   return steps.map((step, place): ShownStep => {
     if ('changes' in step) return step;
