@@ -8,6 +8,7 @@ const PLAY = 'src/ui/play/page';
 const CONSOLE = 'src/server/console';
 const RAFT = 'machines/raft';
 const CHARTS = 'docs/charts';
+const FUNCTION_WITH_DOCSTRING = /^(?:\/\*\*(?:(?!\*\/).)*\*\/\n)?(?:export )?function (\w+)\(.*?^\}$/gms;
 const RAFT_OVERVIEW = JSON.stringify(readFileSync(`${CHARTS}/raft-overview.svg`, 'utf8'));
 
 /**
@@ -37,10 +38,10 @@ async function buildPlayPage(build) {
     .filter((name) => name.startsWith('raft.') || actions.includes(`'./${name}'`))
     .sort()
     .map((name) => `${RAFT}/${name}`);
-  // The page shows no function of an action. Empty lines take its place, so that line numbers stay correct.
+  // The page shows only the functions of guards. Empty lines replace the others, so that line numbers stay correct.
   const guards = actions.slice(actions.indexOf(': guard('));
   const readShown = (file) =>
-    readFileSync(file, 'utf8').replace(/^export function (\w+)\(.*?^\}$/gms, (code, name) =>
+    readFileSync(file, 'utf8').replace(FUNCTION_WITH_DOCSTRING, (code, name) =>
       guards.includes(`.${name})`) ? code : code.replace(/.+/g, ''),
     );
   const define = {
