@@ -460,12 +460,11 @@ export class StepScheduler {
       return refuse(code, `${title} is receiving events faster than it can process them; reduce the rate`, {
         isBusy: true,
       });
-    if (this.#batch !== null && this.#deps.wallMs() - this.#batchBeganMs >= BLOCKED_MS)
-      return refuse(
-        code,
-        `${title} did not run, because synchronous code blocks the executor; retry the request`,
-      );
-    return refuse(code, `the executor was too busy to run ${title}; retry the request`, { isBusy: true });
+    const text =
+      this.#batch !== null && this.#deps.wallMs() - this.#batchBeganMs >= BLOCKED_MS
+        ? `${title} did not run, because synchronous code blocks the executor`
+        : `the executor was too busy to run ${title}`;
+    return refuse(code, `${text}; retry the request`, { isBusy: true });
   }
 
   /** Periodically handles jobs that have waited long: rejects late requests, and lets pauses and deletions go first. */

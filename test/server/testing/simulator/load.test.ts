@@ -79,3 +79,8 @@ it('completes an import on a slow machine whose leader is killed', async () => {
   const disturbance = { kind: 'kill', atMs: 4000, ms: 2000 } as const;
   await check({ seed: 1, nodes: 3, syncMs: 200, programs: [webhooks(2, 5), job(300, 40)], disturbance });
 });
+
+// Seed 115. The node refused with 503 during a long step, so the client did not count the wait as one in a queue.
+it('completes an import whose calls are refused during a step of a second', async () => {
+  await check(drawScenario(115));
+});
