@@ -80,7 +80,8 @@ it('a follower is ready only when it has caught up, and reports its progress', a
   await expect.poll(() => cluster.log('n3'), PATIENCE).toContain('n3 has caught up');
 });
 
-it('a follower still reports its progress after its election timeout has expired on the slow link', () => {
+/** The health monitor of a follower, n3, which knows no leader and applies nothing. */
+function monitorFollower() {
   const membership = { voters: ['n1', 'n3'], outgoing: [], learners: [] };
   const context = {
     leader: null,
@@ -88,30 +89,59 @@ it('a follower still reports its progress after its election timeout has expired
     membership,
     peers: ['n1'],
     log: emptyLog(),
+    progress: {},
     snapshots: { recovering: 0 },
   };
-  const replica = { raft: { snapshot: { context } }, state: { appliedIndex: 0 } };
-  const deps = { id: 'n3', replica, disk: null, scrubber: {}, deletions: {}, nowMs: () => 0 };
-  const monitor = new HealthMonitor(deps as unknown as HealthDependencies);
-  const rates = { receivedBytesPerSecond: 10, writtenBytesPerSecond: 20 };
-  const follower = {
+  const logged: string[] = [];
+  const monitor = new HealthMonitor({
     id: 'n3',
-    lagEntries: 70,
-    catchUp: { ...rates, logBytes: 700, snapshot: null, isTooSlow: true },
-  };
-  const report = {
-    version: '1',
-    appliedIndex: 70,
-    hasLog: true,
-    isStalled: false,
-    isRecovering: false,
-    isReceivingSnapshot: false,
+    replica: { raft: { snapshot: { context } }, state: { appliedIndex: 0 }, replay: null },
+    transport: { peers: () => [] },
     disk: null,
-    followers: [follower],
+    scrubber: {},
+    deletions: { tick: () => {} },
+    nowMs: () => 0,
+    notify: ({ text }: { readonly text: string }) => logged.push(text),
+  } as unknown as HealthDependencies);
+  const hear = (follower: object) => {
+    const report = {
+      version: '1',
+      appliedIndex: 70,
+      hasLog: true,
+      isStalled: false,
+      isRecovering: false,
+      isReceivingSnapshot: false,
+      disk: null,
+      followers: [follower],
+    };
+    const text = JSON.stringify({ report });
+    monitor.takeReports([{ text, bytes: text.length }], 'n1');
   };
-  const text = JSON.stringify({ report });
+  return { monitor, hear, logged };
+}
 
-  monitor.takeReports([{ text, bytes: text.length }], 'n1');
+const RATES = { receivedBytesPerSecond: 10, writtenBytesPerSecond: 20 };
+const LAGGING = {
+  id: 'n3',
+  lagEntries: 70,
+  catchUp: { ...RATES, logBytes: 700, snapshot: null, isTooSlow: true },
+};
 
-  expect(monitor.describe().members[1]).toMatchObject(follower);
+it('a follower still reports its progress after its election timeout has expired on the slow link', () => {
+  const { monitor, hear } = monitorFollower();
+
+  hear(LAGGING);
+
+  expect(monitor.describe().members[1]).toMatchObject(LAGGING);
+});
+
+it('a follower logs the end of a catch-up whose last report arrived after its last entry', () => {
+  const { monitor, hear, logged } = monitorFollower();
+  hear(LAGGING);
+  monitor.tick();
+
+  hear({ id: 'n3', lagEntries: 0, catchUp: null });
+  monitor.tick();
+
+  expect(logged).toEqual([expect.stringContaining('n3 cannot catch up'), 'n3 has caught up']);
 });

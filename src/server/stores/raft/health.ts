@@ -405,8 +405,8 @@ export class HealthMonitor {
       const logged = this.#logged.get(id);
       if (catchUp === null) {
         // The leader also reports no catch-up for a follower that it does not hear.
-        const hasAdvanced = logged !== undefined && appliedIndex > logged.appliedIndex;
-        if (hasAdvanced && this.#logged.delete(id))
+        const hasCaughtUp = lagEntries === 0 || appliedIndex > (logged?.appliedIndex ?? appliedIndex);
+        if (hasCaughtUp && this.#logged.delete(id))
           notify({ kind: 'catching up', text: `${id} has caught up` });
         continue;
       }
