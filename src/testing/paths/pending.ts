@@ -32,6 +32,8 @@ export type StartedChild = {
   readonly name: string;
   readonly input: unknown;
   readonly isImplemented: boolean;
+  /** Whether a newer child has taken its id. At the start of a machine, XState starts the newer child first. */
+  readonly isReplaced?: boolean;
 };
 
 /** What the step that has led to a snapshot has done. */

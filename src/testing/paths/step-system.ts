@@ -122,7 +122,10 @@ export class StepSystem {
     if (actor._parent !== this.self) return;
     const { id, name } = toChild(actor);
     const child = { id, name, input: actor.options.input, isImplemented: true };
-    beforeStart(actor, () => this.#activity?.children.push(child));
+    beforeStart(actor, () => {
+      const newest = [...this.#created].findLast((one) => one._parent === this.self && one.id === id);
+      this.#activity?.children.push({ ...child, isReplaced: newest !== actor });
+    });
   }
 }
 

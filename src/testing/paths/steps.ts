@@ -173,9 +173,9 @@ class CallLog {
   record({ via, state }: Visit): StartedActor[] {
     for (const { id } of via === null ? [] : listAbandoned(via.from.state, via.event, state))
       this.#abandoned.set(id, this.find(id, false));
-    return pendingOf(state).last.children.map(({ id, name, input }) => {
+    return pendingOf(state).last.children.map(({ id, name, input, isReplaced }) => {
       const call = Object.hasOwn(this.counts, name) ? this.counts[name]! : 0;
-      this.#running.set(id, { actor: name, call });
+      if (!isReplaced) this.#running.set(id, { actor: name, call });
       this.counts = { ...this.counts, [name]: call + 1 };
       return { actor: name, call, input };
     });

@@ -255,6 +255,30 @@ describe('a path', () => {
     });
   });
 
+  it('names the call that was stopped, if the start has given two children one id', () => {
+    const load = fromPromise(async () => {});
+    const machine = createMachine(
+      {
+        initial: 'loading',
+        states: {
+          loading: {
+            entry: spawnChild('load', { id: 'request', input: 'replaced' }),
+            invoke: { src: 'load', id: 'request', input: 'stopped' },
+            on: { leave: 'left' },
+          },
+          left: {},
+        },
+      },
+      { actors: { load } },
+    );
+    const inputs = pathsOf({ machine, all: true }).paths.flatMap(({ start, steps }) =>
+      steps.flatMap((step) =>
+        step.kind === 'result' && step.isLate ? [start.started[step.call]?.input] : [],
+      ),
+    );
+    expect(inputs).toEqual(['stopped']);
+  });
+
   it('has the inputs of the checkout', () => {
     const { steps } = pathsOf(checkout).paths.at(-1)!;
     const inputs = steps.flatMap(({ started }) => started.map(({ input }) => input));
