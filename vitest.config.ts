@@ -23,7 +23,7 @@ function projectOf(file: string): 'core' | 'isolated' | 'extended' | 'e2e' {
     return 'extended';
   if (/^test\/(server|client|end-to-end)\/|\.e2e\.test\.ts$/.test(file)) return 'e2e';
   // The tools around the core, and the rules of this repository. Model-based testing (`paths`) belongs to the core.
-  if (/^test\/(testing(?!\/paths\/)|maelstrom\/protocol|ui\/play|cli|project)\//.test(file))
+  if (/^test\/(tools(?!\/(paths|lab|ui)\/)|tools\/ui\/play|core\/maelstrom\/protocol|project)\//.test(file))
     return 'extended';
   return 'core';
 }

@@ -1,8 +1,8 @@
 // npm run bench -- actors: the memory, the disk and the time to start of a node with many idle actors.
 import { mkdirSync, mkdtempSync, rmSync } from 'node:fs';
 import { resolve } from 'node:path';
-import { formatNumber } from '../src/util/format.ts';
-import { numberOption } from '../src/util/usage.ts';
+import { formatNumber } from '../src/core/util/format.ts';
+import { numberOption } from '../src/core/util/usage.ts';
 import { measureSize, type Size } from './actors/size.ts';
 import { markdown, parseOptions, runScript } from './script.ts';
 

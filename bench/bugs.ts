@@ -3,7 +3,7 @@ import { spawnSync } from 'node:child_process';
 import { existsSync, mkdirSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { numberOption, UsageError } from '../src/util/usage.ts';
+import { numberOption, UsageError } from '../src/core/util/usage.ts';
 import { BUGS, type Chart, CORRECT, plant } from './bugs/corpus.ts';
 import { markdown, parseOptions, progress, runScript } from './script.ts';
 

@@ -1,5 +1,5 @@
 import { type ChildProcessWithoutNullStreams, spawn } from 'node:child_process';
-import type { Program } from '../src/testing/processes/program.ts';
+import type { Program } from '../src/tools/processes/program.ts';
 
 /** What a client sees of a reply: its type, and the code of an error (0 for none). */
 export type Reply = { readonly type: string; readonly code: number };

@@ -1,10 +1,10 @@
 // npm run bench -- large: whether a cluster serves everybody while clients write or read large values.
 import { join } from 'node:path';
-import { monotonicMs, sleep } from '../src/host/clock.ts';
-import { ownProgram, type Program, programOf } from '../src/testing/processes/program.ts';
-import { formatNumber, formatShare } from '../src/util/format.ts';
-import { percentilesOf } from '../src/util/percentiles.ts';
-import { numberOption } from '../src/util/usage.ts';
+import { monotonicMs, sleep } from '../src/core/host/clock.ts';
+import { formatNumber, formatShare } from '../src/core/util/format.ts';
+import { percentilesOf } from '../src/core/util/percentiles.ts';
+import { numberOption } from '../src/core/util/usage.ts';
+import { ownProgram, type Program, programOf } from '../src/tools/processes/program.ts';
 import { ByteCluster } from './byte-cluster.ts';
 import { cpuMsOf } from './cpu.ts';
 import { markdown, parseOptions, progress, runScript } from './script.ts';

@@ -1,12 +1,12 @@
 // npm run bench -- node: what a cluster of real processes reaches, by kind of operation and concurrency.
 import { fileURLToPath } from 'node:url';
-import type { Program } from '../src/testing/processes/program.ts';
-import { ownProgram, programOf } from '../src/testing/processes/program.ts';
-import { linKv } from '../src/testing/workloads/lin-kv.ts';
-import { rywKv } from '../src/testing/workloads/ryw-kv.ts';
-import type { Workload } from '../src/testing/workloads/workload.ts';
-import { formatShare } from '../src/util/format.ts';
-import { numberOption, UsageError } from '../src/util/usage.ts';
+import { formatShare } from '../src/core/util/format.ts';
+import { numberOption, UsageError } from '../src/core/util/usage.ts';
+import type { Program } from '../src/tools/processes/program.ts';
+import { ownProgram, programOf } from '../src/tools/processes/program.ts';
+import { linKv } from '../src/tools/workloads/lin-kv.ts';
+import { rywKv } from '../src/tools/workloads/ryw-kv.ts';
+import type { Workload } from '../src/tools/workloads/workload.ts';
 import { markdown, parseOptions, progress, runScript } from './script.ts';
 import { type Figures, Subject } from './subject.ts';
 import { createMixedWorkload, WORKLOADS, type WorkloadName } from './workloads.ts';

@@ -2,8 +2,8 @@
 import { spawn } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
 import { type Cluster, connect, RequestFailed } from '../src/client/index.ts';
-import { monotonicMs, sleep } from '../src/host/clock.ts';
-import { numberOption, UsageError } from '../src/util/usage.ts';
+import { monotonicMs, sleep } from '../src/core/host/clock.ts';
+import { numberOption, UsageError } from '../src/core/util/usage.ts';
 import { ServedCluster } from '../test/server/served-cluster.ts';
 import { hasPostgres, PostgresServer } from '../test/support/postgres.ts';
 import { PeerLinks } from './peer-links.ts';

@@ -2,7 +2,7 @@
 import { spawnSync } from 'node:child_process';
 import { existsSync, mkdtempSync, rmSync, statfsSync } from 'node:fs';
 import { join } from 'node:path';
-import { numberOption, oneOf, UsageError } from '../src/util/usage.ts';
+import { numberOption, oneOf, UsageError } from '../src/core/util/usage.ts';
 import { POSTGRES_PROGRAM } from '../test/support/postgres.ts';
 import { Bench, PARTS, type Part } from './peers/parts.ts';
 import { PROGRAM, System } from './peers/systems.ts';

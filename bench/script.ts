@@ -2,10 +2,10 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { cpus, tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { type ParseArgsConfig, parseArgs } from 'node:util';
-import { showStatus as progress } from '../src/cli/terminal.ts';
-import { formatNumber } from '../src/util/format.ts';
-import { median } from '../src/util/percentiles.ts';
-import { UsageError } from '../src/util/usage.ts';
+import { formatNumber } from '../src/core/util/format.ts';
+import { median } from '../src/core/util/percentiles.ts';
+import { UsageError } from '../src/core/util/usage.ts';
+import { showStatus as progress } from '../src/tools/cli/terminal.ts';
 
 type Options = { readonly repetitions: number; readonly seed?: number; readonly json: boolean };
 type Row = object;

@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
-import { formatNumber } from '../src/util/format.ts';
+import { formatNumber } from '../src/core/util/format.ts';
 import { HOSTILE_EVENTS } from '../test/server/support/hostile.ts';
 import { measureMemory } from '../test/support/memory.ts';
 import { hasPostgres } from '../test/support/postgres.ts';

@@ -6,7 +6,7 @@ import { join, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { sum } from 'd3-array';
 import { transformSync } from 'esbuild';
-import { numberOption } from '../src/util/usage.ts';
+import { numberOption } from '../src/core/util/usage.ts';
 import { familyCpuMsOf } from './cpu.ts';
 import { markdown, parseOptions, progress, runScript } from './script.ts';
 

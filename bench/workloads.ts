@@ -1,7 +1,7 @@
-import type { Json } from '../src/testing/histories/index.ts';
-import { linKv, outcomeOf } from '../src/testing/workloads/lin-kv.ts';
-import type { Call, CallOutcome, Clients, Reply } from '../src/testing/workloads/workload.ts';
-import { Prng } from '../src/util/prng.ts';
+import { Prng } from '../src/core/util/prng.ts';
+import type { Json } from '../src/tools/histories/index.ts';
+import { linKv, outcomeOf } from '../src/tools/workloads/lin-kv.ts';
+import type { Call, CallOutcome, Clients, Reply } from '../src/tools/workloads/workload.ts';
 
 /** One kind of operation at a time, so that each has a figure of its own. */
 

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # edn-data 1.2.2: a comment that directly follows a token does not end that token.
 # The vector of 1, a comment, a line break and 2 is read as [12]. By the EDN specification it is [1, 2].
-# src/testing/histories/records.ts replaces each comment by a space.
+# src/tools/histories/records.ts replaces each comment by a space.
 set -euo pipefail
 folder=$(mktemp -d)
 trap 'rm -rf "$folder"' EXIT

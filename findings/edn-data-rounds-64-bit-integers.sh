@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # edn-data 1.2.2: an integer without the suffix N becomes a double, although EDN expects 64 bits.
 # 9007199254740993 is read as 9007199254740992. Clojure prints a long without N, so two different ids can become equal.
-# src/testing/histories/records.ts keeps the digits of such integers.
+# src/tools/histories/records.ts keeps the digits of such integers.
 set -euo pipefail
 folder=$(mktemp -d)
 trap 'rm -rf "$folder"' EXIT

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # edn-data 1.2.2: the character literal for a semicolon begins a comment.
 # The vector of that character, 1, a line break and 2 is read as the one character "2". Clojure prints characters so.
-# src/testing/histories/records.ts rewrites a literal of one character as a string.
+# src/tools/histories/records.ts rewrites a literal of one character as a string.
 set -euo pipefail
 folder=$(mktemp -d)
 trap 'rm -rf "$folder"' EXIT

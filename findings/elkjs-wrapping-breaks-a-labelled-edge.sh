@@ -2,7 +2,7 @@
 # elkjs 0.12.1 can wrap a long layered graph into rows (wrapping.strategy MULTI_EDGE). If the edges have labels, one that
 # skips some nodes can then miss its target. Seen: in a chain of 14 nodes, the edge from s0 to s5 ends at y = -323, above
 # the whole graph, while s5 is at y = 114. No error is raised. Without labels, the same edge reaches s5.
-# src/ui/charts/draw/layout.ts checks each arrow. If one breaks, transitions that skip states are drawn as text.
+# src/tools/ui/charts/draw/layout.ts checks each arrow. If one breaks, transitions that skip states are drawn as text.
 set -euo pipefail
 folder=$(mktemp -d)
 trap 'rm -rf "$folder"' EXIT

@@ -2,7 +2,7 @@
 # lmdb 3.5.9: after many scattered deletions, ordinary commits take more than twice as much CPU time as with a lower
 # `maxFreeSpaceToLoad`, an option that the README does not mention. The time goes into insertions in the sorted list of
 # free pages. Seen: "default: 48 ms a commit, limited: 20 ms". The script needs 1 GB of disk space.
-# src/storage/files/lmdb-engine.ts sets the option.
+# src/core/storage/files/lmdb-engine.ts sets the option.
 set -euo pipefail
 folder=$(mktemp -d)
 trap 'rm -rf "$folder"' EXIT

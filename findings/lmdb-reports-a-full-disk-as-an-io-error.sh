@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # lmdb 3.5.9: if a disk fills up in the middle of a write, the commit fails with EIO instead of ENOSPC. The caller cannot
 # tell that from a failing device. Seen: "code 5: Input/output error, with 0 bytes available". The script needs Linux,
-# and mounts a small tmpfs in a user namespace. src/storage/files/lmdb-engine.ts checks the free space after this error.
+# and mounts a small tmpfs in a user namespace. src/core/storage/files/lmdb-engine.ts checks the free space after this error.
 set -euo pipefail
 folder=$(mktemp -d)
 trap 'rm -rf "$folder"' EXIT

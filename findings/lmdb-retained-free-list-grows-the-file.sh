@@ -2,7 +2,7 @@
 # lmdb 3.5.9: while the list of free pages in memory is longer than `maxFreeSpaceToLoad` and no longer than
 # `maxFreeSpaceToRetain`, pages that later commits free are not reused. Overwriting the same 10 MB of large values then
 # keeps growing a fragmented file. The defaults have the same ratio of 2 to 3.
-# Seen: "retaining 7500: +391 MB, retaining 5000: +15 MB". src/storage/files/lmdb-engine.ts sets both to one value.
+# Seen: "retaining 7500: +391 MB, retaining 5000: +15 MB". src/core/storage/files/lmdb-engine.ts sets both to one value.
 set -euo pipefail
 folder=$(mktemp -d)
 trap 'rm -rf "$folder"' EXIT

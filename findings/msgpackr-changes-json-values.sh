@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # msgpackr 1.12.1: two kinds of JSON values come back changed, without an error.
 # A lone surrogate becomes U+FFFD, and a member named "__proto__" is renamed to "__proto_".
-# src/wire/packing.ts therefore keeps the structure in JSON, and passes only long strings as bytes.
+# src/core/wire/packing.ts therefore keeps the structure in JSON, and passes only long strings as bytes.
 set -euo pipefail
 folder=$(mktemp -d)
 trap 'rm -rf "$folder"' EXIT

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # In Node 20.20.2, an ES module imports CommonJS that throws. The program catches the rejection of its `import()`.
 # Seen: "caught", and then "unhandled" for the same error, which ends a process without a handler. Node 24.16 prints only "caught".
-# src/host/load-module.ts therefore keeps its handler for one more turn after a module has failed.
+# src/core/host/load-module.ts therefore keeps its handler for one more turn after a module has failed.
 set -euo pipefail
 folder=$(mktemp -d)
 trap 'rm -rf "$folder"' EXIT

@@ -2,7 +2,7 @@
 # @resvg/resvg-js 2.6.2 ignores the textLength of a <text> whose characters are in a <tspan>. SVG applies it to the whole
 # element, as browsers do. Without the <tspan>, or with textLength on it, resvg fits the text.
 # Seen with the DejaVu fonts, for textLength="50": plain 50, on the tspan 50, around a tspan 123.
-# It needs one installed font. src/ui/charts/draw/svg.ts fits each tspan of a PNG.
+# It needs one installed font. src/tools/ui/charts/draw/svg.ts fits each tspan of a PNG.
 set -euo pipefail
 folder=$(mktemp -d)
 trap 'rm -rf "$folder"' EXIT

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # inspector.actor(name, snapshot, { parentId }) of @statelyai/inspect 0.7.2 sends no parentId, although its types offer it.
 # The source has `info?.parentId ?? typeof actorRef === 'string' ? undefined : …`, and `??` binds more tightly than `?`.
-# src/ui/inspect/stately.ts adds the parent in `serialize`.
+# src/tools/ui/inspect/stately.ts adds the parent in `serialize`.
 set -euo pipefail
 folder=$(mktemp -d)
 trap 'rm -rf "$folder"' EXIT

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # createWebSocketInspector of @statelyai/inspect 0.7.2 reconnects 5 s after an error, but not after a close.
 # So a receiver that restarts gets nothing more, and no error says so. Seen: one connection within 7 s of the close.
-# src/ui/inspect/stately.ts gives the library's createInspector a socket of its own, which reconnects.
+# src/tools/ui/inspect/stately.ts gives the library's createInspector a socket of its own, which reconnects.
 set -euo pipefail
 folder=$(mktemp -d)
 trap 'rm -rf "$folder"' EXIT

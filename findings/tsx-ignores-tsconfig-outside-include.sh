@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # tsx 4.23.15 applies tsconfig.json only to files that match "include". tsc also applies it to the files that they import.
 # Seen: under the target ES2020, a field that the base class has set is 1 after tsc, and undefined under tsx. Neither warns.
-# src/host/loader/ applies the options to every file, as tsc does.
+# src/core/host/loader/ applies the options to every file, as tsc does.
 set -euo pipefail
 folder=$(mktemp -d)
 trap 'rm -rf "$folder"' EXIT

@@ -2,7 +2,7 @@
 # In Node 20.20.2, a spread that has once copied a frozen object with integer keys stays slow for all later objects, also
 # for those that are not frozen. Seen for 20,000 copies of up to 1,250 keys: 9 ms without freezing, and 1,299 ms
 # if the first 100 are frozen.
-# src/testing/monitor/change-detector.ts compares contexts for that reason, and does not freeze them.
+# src/tools/monitor/change-detector.ts compares contexts for that reason, and does not freeze them.
 set -euo pipefail
 folder=$(mktemp -d)
 trap 'rm -rf "$folder"' EXIT

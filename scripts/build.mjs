@@ -43,7 +43,7 @@ const sources = new Set();
 
 async function build(options) {
   // The examples that solve the workloads import this package by its name.
-  const alias = { ...options.alias, 'actorum/protocol': './src/maelstrom/protocol/index.ts' };
+  const alias = { ...options.alias, 'actorum/protocol': './src/core/maelstrom/protocol/index.ts' };
   const built = await esbuild.build({ ...options, alias, metafile: true }).catch((error) => {
     // esbuild has printed the errors in the sources.
     if (error.errors?.length > 0) process.exit(1);
@@ -76,9 +76,9 @@ if (withTypes) rmSync('dist', { recursive: true, force: true });
 const modules = {
   'bundle-check': 'src/server/bundle-check.ts',
   executor: 'src/server/executor/main.ts',
-  'import-hooks': 'src/host/loader/import-hooks.ts',
+  'import-hooks': 'src/core/host/loader/import-hooks.ts',
   'liveness-thread': 'src/server/transport/liveness-thread.ts',
-  'run-typescript': 'src/testing/processes/run-typescript.ts',
+  'run-typescript': 'src/tools/processes/run-typescript.ts',
   'sim-worker': 'src/main/sim-worker.ts',
   watchdog: 'src/server/actors/executor/watchdog.ts',
 };
@@ -97,6 +97,7 @@ const onDemand = {
       if (!path.startsWith('.')) return { path, external: true };
       const source = join(resolveDir, path);
       const name = relative('src', source)
+        .replace(/^(core|tools)[/\\]/, '')
         .replace(/([/\\]index)?\.ts$/, '')
         .replace(/[/\\]/g, '-');
       modules[name] = source;
@@ -135,7 +136,7 @@ const partsOfRxjs = {
   name: 'parts-of-rxjs',
   setup: ({ onLoad }) =>
     onLoad({ filter: /\.ts$/ }, ({ path }) => {
-      if (/^(client[/\\]|util[/\\]abort\.ts$)/.test(relative('src', path))) return undefined;
+      if (/^(client[/\\]|core[/\\]util[/\\]abort\.ts$)/.test(relative('src', path))) return undefined;
       const contents = readFileSync(path, 'utf8').replace(
         /^import \{([^}]*)\} from 'rxjs';/m,
         (whole, list) => {
@@ -266,7 +267,7 @@ writeFileSync(
   `actorum.js and the pages contain code of these packages.\n\n${licences(bundled).join('\n')}`,
 );
 
-// In a clone, commands compare the sources with this list (src/host/package.ts). The package does not contain it.
+// In a clone, commands compare the sources with this list (src/core/host/package.ts). The package does not contain it.
 const fingerprints = [...sources].map((file) => ({
   file,
   modifiedMs: statSync(file).mtimeMs,

@@ -1,11 +1,11 @@
 import type { AnyStateMachine } from 'xstate';
-import { baseName } from '../src/runtime/introspection/labels.ts';
+import { baseName } from '../src/core/runtime/introspection/labels.ts';
 import {
   type ChartModel,
   type StateModel,
   type TransitionModel,
   withInner,
-} from '../src/runtime/introspection/model.ts';
+} from '../src/core/runtime/introspection/model.ts';
 
 /**
  * Finds what is missing in the documentation of a chart, such as names and descriptions.

@@ -1,11 +1,11 @@
 import { catalogue } from '../machines/index.ts';
-import { NOTHING_DECLARED } from '../src/runtime/introspection/declarations.ts';
-import { type ChartModel, modelOf } from '../src/runtime/introspection/model.ts';
-import type { OutputFile } from '../src/ui/charts/formats/format.ts';
-import { diagramOf } from '../src/ui/charts/formats/mermaid.ts';
-import { svg } from '../src/ui/charts/formats/svg.ts';
-import { overviewOf } from '../src/ui/charts/overview.ts';
-import { LEGEND, type Section, sectionsOf } from '../src/ui/charts/sections.ts';
+import { NOTHING_DECLARED } from '../src/core/runtime/introspection/declarations.ts';
+import { type ChartModel, modelOf } from '../src/core/runtime/introspection/model.ts';
+import type { OutputFile } from '../src/tools/ui/charts/formats/format.ts';
+import { diagramOf } from '../src/tools/ui/charts/formats/mermaid.ts';
+import { svg } from '../src/tools/ui/charts/formats/svg.ts';
+import { overviewOf } from '../src/tools/ui/charts/overview.ts';
+import { LEGEND, type Section, sectionsOf } from '../src/tools/ui/charts/sections.ts';
 import { readDeclarations } from './declarations.ts';
 
 /** The charts of the catalogue, with what their TypeScript types say. */

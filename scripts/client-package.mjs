@@ -57,7 +57,7 @@ writeFileSync(
   join(folder, 'index.d.cts'),
   "import client = require('./types/src/client/index.js');\nexport = client;\n",
 );
-copyFileSync('src/client/README.md', join(folder, 'README.md'));
+copyFileSync('scripts/client-package.md', join(folder, 'README.md'));
 copyFileSync('LICENSE', join(folder, 'LICENSE'));
 
 const types = ['-p', 'scripts/tsconfig.client.json', '--outDir', join(folder, 'types')];

@@ -10,7 +10,12 @@ import {
   type TypeAliasDeclaration,
   type Symbol as TypeSymbol,
 } from 'ts-morph';
-import type { Declarations, Field, NamedType, Payload } from '../src/runtime/introspection/declarations.ts';
+import type {
+  Declarations,
+  Field,
+  NamedType,
+  Payload,
+} from '../src/core/runtime/introspection/declarations.ts';
 
 /**
  * Reads information from the TypeScript sources that XState does not have: the fields of each chart's events

@@ -7,11 +7,11 @@ import { join } from 'node:path';
 import { gzipSync } from 'node:zlib';
 import { Command } from 'commander';
 import { MODES, type Mode } from '../machines/conflict-store/operations.ts';
-import { packageVersion } from '../src/host/package.ts';
+import { packageVersion } from '../src/core/host/package.ts';
+import { FORMAT } from '../src/core/wire/format.ts';
 import { EXPORT_VERSION } from '../src/server/actors/step/export.ts';
 import type { NodeOptions } from '../src/server/index.ts';
 import { BACKUP_VERSION } from '../src/server/wire/backup.ts';
-import { FORMAT } from '../src/wire/format.ts';
 import { listComputedValues } from '../test/server/formats/computed-values.ts';
 import { listDeclaredFields } from '../test/server/formats/declared-types.ts';
 import {
@@ -42,7 +42,7 @@ const isReleased =
   release !== null && !readFileSync('CHANGELOG.md', 'utf8').includes(`## ${release} - unreleased`);
 if (isReleased && !command.opts().overwriteReleased)
   command.error(
-    `format ${FORMAT} was released with ${release}, according to CHANGELOG.md. Raise FORMAT in src/wire/format.ts; ` +
+    `format ${FORMAT} was released with ${release}, according to CHANGELOG.md. Raise FORMAT in src/core/wire/format.ts; ` +
       'or, if that release reads everything that this code writes, add --overwrite-released',
   );
 if (!hasPostgres) command.error('PostgreSQL is not installed, and one of the fixtures is a dump; install it');

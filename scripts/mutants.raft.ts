@@ -2,10 +2,10 @@ import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import type { RaftEffect } from '../machines/raft/events.ts';
-import { createStepper } from '../src/runtime/step.ts';
-import { check } from '../src/testing/model-check/check.ts';
-import { createRaftSearch, RAFT_SEARCHES } from '../src/testing/model-check/models/raft-searches.ts';
-import { drawOptions } from '../src/testing/simulator/options.ts';
+import { createStepper } from '../src/core/runtime/step.ts';
+import { check } from '../src/tools/model-check/check.ts';
+import { createRaftSearch, RAFT_SEARCHES } from '../src/tools/model-check/models/raft-searches.ts';
+import { drawOptions } from '../src/tools/simulator/options.ts';
 import { raftTests } from '../test/machines/models/raft.model.ts';
 import {
   createRaftMutant,

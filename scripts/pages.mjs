@@ -3,8 +3,8 @@ import { createHash } from 'node:crypto';
 import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { gzipSync } from 'node:zlib';
 
-const PAGE = 'src/ui/inspect/page';
-const PLAY = 'src/ui/play/page';
+const PAGE = 'src/tools/ui/inspect/page';
+const PLAY = 'src/tools/ui/play/page';
 const CONSOLE = 'src/server/console';
 const RAFT = 'machines/raft';
 const CHARTS = 'docs/charts';
@@ -17,7 +17,7 @@ const RAFT_OVERVIEW = JSON.stringify(readFileSync(`${CHARTS}/raft-overview.svg`,
  * @param build esbuild's function
  */
 export async function buildPages(build) {
-  writeFileSync('dist/report-page.js', await bundleOf(build, 'src/testing/report/page/main.ts', {}));
+  writeFileSync('dist/report-page.js', await bundleOf(build, 'src/tools/report/page/main.ts', {}));
   const charts = { CHART_DRAWINGS: JSON.stringify(drawings()), RAFT_OVERVIEW };
   const script = await bundleOf(build, `${PAGE}/main.tsx`, charts);
   const drawing = await bundleOf(build, `${PAGE}/draw.ts`, {});
@@ -54,7 +54,7 @@ async function buildPlayPage(build) {
   writeFileSync('dist/play/index.html', pageOf([PLAY], script));
 }
 
-/** Fills src/ui/page.html with the head of the last folder, with the styles of all folders, and with the script. */
+/** Fills src/tools/ui/page.html with the head of the last folder, with the styles of all folders, and with the script. */
 function pageOf(folders, script, ...laterScripts) {
   const sheets = [`${PAGE}/shared.css`, ...folders.map((folder) => `${folder}/style.css`)];
   const style = sheets.map((file) => readFileSync(file, 'utf8')).join('');
@@ -68,7 +68,7 @@ function pageOf(folders, script, ...laterScripts) {
     '/*SCRIPT*/': script,
   };
   const head = readFileSync(`${folders.at(-1)}/head.html`, 'utf8').trim();
-  const template = readFileSync('src/ui/page.html', 'utf8').replace('<!--HEAD-->', head);
+  const template = readFileSync('src/tools/ui/page.html', 'utf8').replace('<!--HEAD-->', head);
   return template.replace(/(SCRIPT|STYLE)-HASHES|\/\*(STYLE|SCRIPT)\*\//g, (part) => parts[part]);
 }
 

@@ -8,9 +8,9 @@ import { pathToFileURL } from 'node:url';
 import type { Page } from 'playwright-core';
 import { fromPromise } from 'xstate';
 import { order } from '../examples/order/order.ts';
-import { sleep } from '../src/host/clock.ts';
+import { sleep } from '../src/core/host/clock.ts';
+import type { TraceRecord } from '../src/core/trace/format.ts';
 import { startNode } from '../src/server/index.ts';
-import type { TraceRecord } from '../src/trace/format.ts';
 import { findBrowser, NO_BROWSER, startBrowser } from '../test/support/browser.ts';
 
 /**
@@ -24,9 +24,9 @@ const RUN =
   '--nodes n1,n2,n3,n4,n5 --concurrency 20 --rate 200 --time-limit 15 --nemesis kill:leader,partition:leader --nemesis-interval 2 --latency 5 --seed 5';
 /** Each node serves reads from a cache, which writes through other nodes do not update. */
 const VIOLATION =
-  '--bin test/testing/processes/nodes/store.mjs --nodes n1,n2,n3 --concurrency 3 --rate 60 --time-limit 1 --seed SEED -- --fault cached';
+  '--bin test/tools/processes/nodes/store.mjs --nodes n1,n2,n3 --concurrency 3 --rate 60 --time-limit 1 --seed SEED -- --fault cached';
 const OVERTAKEN =
-  '-w broadcast --bin test/testing/processes/nodes/overtaken.mjs --node-count 3 --rate 30 --time-limit 3 --settle-time 1 --nemesis partition --seed 1';
+  '-w broadcast --bin test/tools/processes/nodes/overtaken.mjs --node-count 3 --rate 30 --time-limit 3 --settle-time 1 --nemesis partition --seed 1';
 const MAX_SEEDS = 50;
 /** For each naive chart of docs/learn: a part of the caption of its violation, and options. */
 const LESSONS = {

@@ -1,5 +1,5 @@
-import { monotonicMs, sleep } from '../../src/host/clock.ts';
-import type { Prng } from '../../src/util/prng.ts';
+import { monotonicMs, sleep } from '../../src/core/host/clock.ts';
+import type { Prng } from '../../src/core/util/prng.ts';
 import { progress } from '../script.ts';
 import { Connection, type HttpRequest } from './sockets.ts';
 import type { Cluster } from './systems.ts';

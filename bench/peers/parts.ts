@@ -1,8 +1,8 @@
 // The parts of npm run bench -- peers. Each starts its own servers, and has the machine to itself.
-import { sleep } from '../../src/host/clock.ts';
-import { formatNumber } from '../../src/util/format.ts';
-import { median } from '../../src/util/percentiles.ts';
-import { Prng } from '../../src/util/prng.ts';
+import { sleep } from '../../src/core/host/clock.ts';
+import { formatNumber } from '../../src/core/util/format.ts';
+import { median } from '../../src/core/util/percentiles.ts';
+import { Prng } from '../../src/core/util/prng.ts';
 import { cpuUs } from '../child.ts';
 import { progress } from '../script.ts';
 import { etcdReaders, etcdWriters, leaseRenewers, valuesOfEtcd, watchedWriters } from './etcd-workloads.ts';

@@ -9,7 +9,7 @@ import { type Findings, isNothing } from './messages.ts';
  * and does not wait for an acknowledgement. From time to time the two also compare all their items (anti-entropy),
  * which repairs the effects of lost pushes.
  *
- * A comparison is a round of requests and responses (src/replica/gossip/anti-entropy.ts). If a message is lost, the
+ * A comparison is a round of requests and responses (src/core/replica/gossip/anti-entropy.ts). If a message is lost, the
  * round ends, and the next one starts from the beginning. The responding node keeps no state between the requests of a
  * round.
  *

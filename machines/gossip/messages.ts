@@ -10,7 +10,7 @@ import type { Lineage } from '../register/lineage.ts';
 
 /**
  * Every gossip message has these fields. They let the receiver reject stale messages, such as those from before a
- * restart of either node (src/replica/gossip/link.ts).
+ * restart of either node (src/core/replica/gossip/link.ts).
  */
 export type LinkFields = {
   readonly from: string;
@@ -52,7 +52,7 @@ export type EventRange = { readonly from: VersionVector; readonly to: VersionVec
 
 /** A node's summary of its own state, which it sends with each anti-entropy response. */
 export type Summary = {
-  /** The node clock: a version vector of the writes that the node has merged (src/replica/gossip/node-clock.ts). */
+  /** The node clock: a version vector of the writes that the node has merged (src/core/replica/gossip/node-clock.ts). */
   readonly clock: VersionVector;
   /** Whether the node has caught up with the cluster at least once since it started without data. */
   readonly isFilled: boolean;

@@ -8,7 +8,7 @@ import type { Stage } from './messages.ts';
  * can still arrive.
  *
  * This takes two rounds of statements between all nodes. The links accept no message that was sent before a statement
- * that they have already accepted (src/replica/gossip/link.ts).
+ * that they have already accepted (src/core/replica/gossip/link.ts).
  *
  * 1. `expired`: "I have this tombstone, it is old enough, and my clock is past it." A node that has this statement from
  *    all others knows that the tombstone is stable. It keeps the tombstone, but no longer compares or sends it.

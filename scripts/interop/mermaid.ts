@@ -3,11 +3,11 @@ import { join } from 'node:path';
 import { createMachine } from 'xstate';
 import { checkout } from '../../examples/checkout.ts';
 import { catalogue } from '../../machines/index.ts';
-import { type ChartModel, modelOf, withInner } from '../../src/runtime/introspection/model.ts';
-import { caption, diagramOf } from '../../src/ui/charts/formats/mermaid.ts';
-import { overviewOf } from '../../src/ui/charts/overview.ts';
+import { type ChartModel, modelOf, withInner } from '../../src/core/runtime/introspection/model.ts';
+import { caption, diagramOf } from '../../src/tools/ui/charts/formats/mermaid.ts';
+import { overviewOf } from '../../src/tools/ui/charts/overview.ts';
 import { findBrowser, NO_BROWSER, startBrowser } from '../../test/support/browser.ts';
-import { player } from '../../test/ui/charts/player.ts';
+import { player } from '../../test/tools/ui/charts/player.ts';
 import type { Recipe } from './workspace.ts';
 
 const NAMES = [

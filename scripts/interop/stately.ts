@@ -4,9 +4,9 @@ import { createRequire } from 'node:module';
 import { join, resolve } from 'node:path';
 import type { AnyStateMachine } from 'xstate';
 import { catalogue } from '../../machines/index.ts';
-import { modelOf } from '../../src/runtime/introspection/model.ts';
-import { xstateSourceOf } from '../../src/ui/charts/formats/xstate.ts';
-import { overviewOf } from '../../src/ui/charts/overview.ts';
+import { modelOf } from '../../src/core/runtime/introspection/model.ts';
+import { xstateSourceOf } from '../../src/tools/ui/charts/formats/xstate.ts';
+import { overviewOf } from '../../src/tools/ui/charts/overview.ts';
 import type { Recipe } from './workspace.ts';
 
 /** A state, in XState's config or in the parser's result. */

@@ -1,7 +1,7 @@
 import { execFileSync } from 'node:child_process';
 import { cpSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
-import { FORMAT } from '../../src/wire/format.ts';
+import { FORMAT } from '../../src/core/wire/format.ts';
 
 /**
  * A throwaway next release: this source tree with a format that the present code cannot read. It keeps the cluster
@@ -19,8 +19,8 @@ export function listEdits(isNext: string): readonly Edit[] {
   const mark = (text: string) => `(${isNext} ? 'next:' : '') + ${text}`;
   const unmark = ".replace(/^next:/, '')";
   return [
-    ['src/wire/format.ts', `const FORMAT = ${FORMAT}`, `const FORMAT = ${NEXT}`],
-    ['src/replica/open-disk.ts', 'new ClusterFormat(recoveredState', 'globalThis.format = $&'],
+    ['src/core/wire/format.ts', `const FORMAT = ${FORMAT}`, `const FORMAT = ${NEXT}`],
+    ['src/core/replica/open-disk.ts', 'new ClusterFormat(recoveredState', 'globalThis.format = $&'],
     ['src/server/stores/postgres/database.ts', 'new ClusterFormat(', 'globalThis.format = $&'],
     // Messages between nodes.
     [
@@ -30,8 +30,8 @@ export function listEdits(isNext: string): readonly Edit[] {
     ],
     ['src/server/transport/connection.ts', 'text: payload.toString()', `$&${unmark}`],
     // All records on disk except the superblock.
-    ['src/storage/records.ts', 'const maxBytes = ', `if (key[0] !== 'B') text = ${mark('text')}; $&`],
-    ['src/wire/packing.ts', 'decodeText(bytes, start, bytes.length)', `$&${unmark}`],
+    ['src/core/storage/records.ts', 'const maxBytes = ', `if (key[0] !== 'B') text = ${mark('text')}; $&`],
+    ['src/core/wire/packing.ts', 'decodeText(bytes, start, bytes.length)', `$&${unmark}`],
     // The log entries of actors.
     [
       'src/server/wire/actor-encoding.ts',

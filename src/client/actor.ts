@@ -2,7 +2,7 @@ import { catchError, concat, concatMap, map, Observable, of, scan, startWith, ta
 import type { AnyStateMachine, ContextFrom, EmittedFrom, EventFrom, InputFrom, StateValueFrom } from 'xstate';
 import { fromJson } from '../../machines/json.ts';
 import type { Repair } from '../../machines/server/actor-requests.ts';
-import { abortable, aborts } from '../util/abort.ts';
+import { abortable, aborts } from '../core/util/abort.ts';
 import { ACCEPTED_STREAM, type Followed, followActor, type Listeners } from './actor-streams.ts';
 import type { ClientConnection } from './connection.ts';
 import { List } from './list.ts';

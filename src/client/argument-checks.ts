@@ -1,5 +1,5 @@
 import * as v from 'valibot';
-import { nameClass } from '../util/class-name.ts';
+import { nameClass } from '../core/util/class-name.ts';
 import { inBrief } from './request-failed.ts';
 import { isThenable } from './wire/rich-json.ts';
 

@@ -1,6 +1,6 @@
 import { defer, filter, takeUntil } from 'rxjs';
 import type { AnyStateMachine } from 'xstate';
-import { aborts } from '../util/abort.ts';
+import { aborts } from '../core/util/abort.ts';
 import { ClusterActor } from './actor.ts';
 import { ActorList, type ActorListOptions } from './actor-list.ts';
 import { ClientConnection } from './connection.ts';

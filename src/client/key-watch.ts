@@ -11,7 +11,7 @@ import {
   timer,
 } from 'rxjs';
 import { fromJson } from '../../machines/json.ts';
-import { abortable } from '../util/abort.ts';
+import { abortable } from '../core/util/abort.ts';
 import type { ClientConnection } from './connection.ts';
 import { type Entry, getEntry, keyPathOf, listEntries, type Target, textOf } from './reads.ts';
 import { RequestFailed } from './request-failed.ts';

@@ -1,4 +1,4 @@
-import { aborts } from '../util/abort.ts';
+import { aborts } from '../core/util/abort.ts';
 import type { Exchange } from './batches.ts';
 import { DEFAULT_DEADLINE_MS } from './options.ts';
 import { after, nowMs } from './platform.ts';

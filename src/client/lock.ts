@@ -10,7 +10,7 @@ import {
   takeUntil,
   timer,
 } from 'rxjs';
-import { abortable, aborts } from '../util/abort.ts';
+import { abortable, aborts } from '../core/util/abort.ts';
 import type { ClientConnection } from './connection.ts';
 import { KeyWatch } from './key-watch.ts';
 import { FOR_LEASES, Lease } from './lease.ts';

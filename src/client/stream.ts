@@ -11,7 +11,7 @@ import {
   takeWhile,
   timeout,
 } from 'rxjs';
-import { abortable } from '../util/abort.ts';
+import { abortable } from '../core/util/abort.ts';
 import type { ClientConnection } from './connection.ts';
 import { type ClusterNode, Nodes } from './nodes.ts';
 import { nowMs } from './platform.ts';

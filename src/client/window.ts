@@ -1,4 +1,4 @@
-import { TransientMap } from '../util/transient-map.ts';
+import { TransientMap } from '../core/util/transient-map.ts';
 import { Gate, type Link } from './gate.ts';
 import { DEFAULT_DEADLINE_MS } from './options.ts';
 import { after, nowMs } from './platform.ts';

@@ -1,4 +1,4 @@
-import { type CommandGroups, listCoreCommands, runProgram } from '../cli/program.ts';
+import { type CommandGroups, listCoreCommands, runProgram } from '../tools/cli/program.ts';
 
 /** The executable. It contains the Maelstrom node, and loads the code of any other command when that is named. */
 

@@ -1,7 +1,7 @@
 import { Worker } from 'node:worker_threads';
-import type { performPlayTask } from '../cli/play-protocol.ts';
-import { registerActors, registerProtocol } from '../cli/sim.ts';
-import { MODULE_RUNS, replyTo, type SimulationTask } from '../testing/simulator/task.ts';
+import type { performPlayTask } from '../tools/cli/play-protocol.ts';
+import { registerActors, registerProtocol } from '../tools/cli/sim.ts';
+import { MODULE_RUNS, replyTo, type SimulationTask } from '../tools/simulator/task.ts';
 
 /** A process of `startWorkers` (worker-pool.ts). Its argument is the module of `--actors`, or empty. */
 
@@ -33,4 +33,4 @@ export default async (task: SimulationTask) => {
 
 /** Loads the model checker on demand, so that the workers of `sim` start without it. */
 export const play: typeof performPlayTask = async (task) =>
-  (await import('../cli/play-protocol.ts')).performPlayTask(task);
+  (await import('../tools/cli/play-protocol.ts')).performPlayTask(task);

@@ -1,14 +1,14 @@
-import type { ProtocolDefinition } from '../maelstrom/protocol/definition.ts';
-import { repeatLogs, shrinkFailure } from '../testing/shrink/index.ts';
-import { SimulatedCampaign } from '../testing/simulator/campaign.ts';
-import { simulatedNodes } from '../testing/simulator/options.ts';
-import { ProtocolRun } from '../testing/simulator/protocol-run.ts';
-import { checkNames, optionsFor, readFixed, summarizeProtocol } from '../testing/simulator/read-options.ts';
-import { failureLine, formatCommands } from '../testing/simulator/report.ts';
-import { MODULE_RUNS, runTask } from '../testing/simulator/task.ts';
-import { bindToNodes, planRequests } from '../testing/workloads/user-protocol.ts';
-import { formatConclusion } from '../testing/workloads/verdict.ts';
-import { explainErrors, numberOption, refuseUnknownOptions, UsageError } from '../util/usage.ts';
+import type { ProtocolDefinition } from '../core/maelstrom/protocol/definition.ts';
+import { explainErrors, numberOption, refuseUnknownOptions, UsageError } from '../core/util/usage.ts';
+import { repeatLogs, shrinkFailure } from '../tools/shrink/index.ts';
+import { SimulatedCampaign } from '../tools/simulator/campaign.ts';
+import { simulatedNodes } from '../tools/simulator/options.ts';
+import { ProtocolRun } from '../tools/simulator/protocol-run.ts';
+import { checkNames, optionsFor, readFixed, summarizeProtocol } from '../tools/simulator/read-options.ts';
+import { failureLine, formatCommands } from '../tools/simulator/report.ts';
+import { MODULE_RUNS, runTask } from '../tools/simulator/task.ts';
+import { bindToNodes, planRequests } from '../tools/workloads/user-protocol.ts';
+import { formatConclusion } from '../tools/workloads/verdict.ts';
 
 /** The options of `simulate`. Each seed chooses the faults and the duration, unless they are given. */
 export type SimulateOptions = {

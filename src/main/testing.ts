@@ -20,7 +20,7 @@
  * @module actorum/testing
  */
 
-export * from '../maelstrom/protocol/index.ts';
+export * from '../core/maelstrom/protocol/index.ts';
 export { type ScenarioModel, scenario } from '../server/testing/scenario/model.ts';
 export {
   type HistoryReplay,
@@ -59,7 +59,7 @@ export {
   type TransactionsOptions,
   type TransactionsResult,
   type UniqueIdsResult,
-} from '../testing/histories/index.ts';
+} from '../tools/histories/index.ts';
 export {
   assertOk,
   type CheckResult,
@@ -77,7 +77,7 @@ export {
   startSearch,
   type TraceStep,
   type Violation,
-} from '../testing/model-check/index.ts';
+} from '../tools/model-check/index.ts';
 export {
   type AbstractPath,
   type AbstractStep,
@@ -98,11 +98,11 @@ export {
   type Reference,
   takePath,
   takeWalk,
-} from '../testing/paths/index.ts';
+} from '../tools/paths/index.ts';
 export {
   type PendingCall,
   startTestCluster,
   type TestCluster,
   type TestClusterOptions,
-} from '../testing/simulator/test-cluster.ts';
+} from '../tools/simulator/test-cluster.ts';
 export { type SimulateOptions, simulate } from './simulate.ts';

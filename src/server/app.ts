@@ -10,9 +10,9 @@ import Fastify, {
 import type { Registry } from 'prom-client';
 import { ERROR } from '../../machines/error-codes.ts';
 import { RICH_JSON } from '../client/wire/rich-json.ts';
-import { NamedTimers, pollUntil } from '../host/clock.ts';
-import type { Logger } from '../host/log.ts';
-import type { Timers } from '../runtime/ports.ts';
+import { NamedTimers, pollUntil } from '../core/host/clock.ts';
+import type { Logger } from '../core/host/log.ts';
+import type { Timers } from '../core/runtime/ports.ts';
 import type { ActorService } from './actors/actor-service.ts';
 import {
   type AccessOptions,

@@ -8,7 +8,7 @@ import { ActorSnapshot, type SentSnapshot } from '../client/snapshots.ts';
 import type { CallWindow } from '../client/window.ts';
 import type { CreateArguments, MachineOf, Machines } from '../client/wire/machine-types.ts';
 import { buildCreateBody } from '../client/wire/machine-types.ts';
-import { withHint } from '../util/usage.ts';
+import { withHint } from '../core/util/usage.ts';
 import type { ActorService } from './actors/actor-service.ts';
 import { ActorTypes } from './actors/model/actor-types.ts';
 import type { Issue } from './actors/model/schemas.ts';

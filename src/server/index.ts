@@ -9,9 +9,9 @@
 
 import { fileURLToPath } from 'node:url';
 import type { Machines } from '../client/wire/machine-types.ts';
-import { hasRealTimers } from '../host/clock.ts';
-import { isBuilding } from '../host/launcher.ts';
-import { createLogger, type Logger } from '../host/log.ts';
+import { hasRealTimers } from '../core/host/clock.ts';
+import { isBuilding } from '../core/host/launcher.ts';
+import { createLogger, type Logger } from '../core/host/log.ts';
 import { bindCalls, buildActorTypes, type EmbeddedNode, explainUsageErrors } from './embedded-node.ts';
 import { runInChildProcess, runInProcess } from './executor/user-code.ts';
 import type { Authorize } from './http/authorization.ts';
@@ -29,7 +29,7 @@ import { formatHostAndPort } from './transport/sockets.ts';
 
 export type { ActorSnapshot } from '../client/snapshots.ts';
 export type { MachineOf, Machines, StatePath, System } from '../client/wire/machine-types.ts';
-export type { LogFormat, LogLevel } from '../host/log.ts';
+export type { LogFormat, LogLevel } from '../core/host/log.ts';
 export type { ErrorOrigin, OnError } from './actors/executor/ports.ts';
 export type { DurableMeta } from './actors/model/actor-types.ts';
 export type { IndexFunction } from './actors/model/indexes.ts';

@@ -1,9 +1,9 @@
 import { createRequire } from 'node:module';
 import { basename, relative, resolve } from 'node:path';
 import { pathToFileURL } from 'node:url';
-import { type Exports, loadWithMachines } from '../host/load-module.ts';
-import { type Exported, machinesIn } from '../runtime/introspection/machines.ts';
-import { UsageError } from '../util/usage.ts';
+import { type Exports, loadWithMachines } from '../core/host/load-module.ts';
+import { type Exported, machinesIn } from '../core/runtime/introspection/machines.ts';
+import { UsageError } from '../core/util/usage.ts';
 import { addPolyfill, POLYFILLS } from './actors/model/temporal.ts';
 
 const HOOKS = ['authorize', 'onError'] as const;

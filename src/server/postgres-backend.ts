@@ -1,11 +1,11 @@
 import { networkInterfaces } from 'node:os';
 import { firstValueFrom, ReplaySubject, Subject } from 'rxjs';
 import { ERROR } from '../../machines/error-codes.ts';
-import { monotonicMs, pause, sleep } from '../host/clock.ts';
-import { randomId } from '../host/entropy.ts';
-import type { Logger } from '../host/log.ts';
-import { UsageError } from '../util/usage.ts';
-import type { Notice } from '../wire/notice.ts';
+import { monotonicMs, pause, sleep } from '../core/host/clock.ts';
+import { randomId } from '../core/host/entropy.ts';
+import type { Logger } from '../core/host/log.ts';
+import { UsageError } from '../core/util/usage.ts';
+import type { Notice } from '../core/wire/notice.ts';
 import { nameOf } from './actors/model/record.ts';
 import type { Measurement } from './actors/step/actor-monitor.ts';
 import { listAdminTokens } from './http/credential-files.ts';

@@ -1,8 +1,8 @@
 import type { Observable } from 'rxjs';
-import type { Logger } from '../host/log.ts';
-import { UsageError } from '../util/usage.ts';
-import type { ClusterFormat } from '../wire/format.ts';
-import type { Notice } from '../wire/notice.ts';
+import type { Logger } from '../core/host/log.ts';
+import { UsageError } from '../core/util/usage.ts';
+import type { ClusterFormat } from '../core/wire/format.ts';
+import type { Notice } from '../core/wire/notice.ts';
 import type { Executor } from './actors/executor/executor.ts';
 import type { ActorTypes } from './actors/model/actor-types.ts';
 import { splitName } from './actors/model/record.ts';

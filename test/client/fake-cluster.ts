@@ -1,5 +1,5 @@
 import { vi } from 'vitest';
-import { Prng } from '../../src/util/prng.ts';
+import { Prng } from '../../src/core/util/prng.ts';
 
 /**
  * - `refused`: nothing listens. `busy`: 503, not applied. `unrouted`: a proxy returns 404.

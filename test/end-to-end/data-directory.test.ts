@@ -13,7 +13,7 @@ import {
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { inspectDataCommand } from '../../src/cli/inspect-data.ts';
+import { inspectDataCommand } from '../../src/tools/cli/inspect-data.ts';
 import { runCommand } from '../support/command.ts';
 import { SOAK, soakOnly } from '../support/more.ts';
 import { ignoreStalls } from '../support/stalls.ts';

@@ -1,5 +1,5 @@
 import { afterEach, expect, it } from 'vitest';
-import { Prng } from '../../src/util/prng.ts';
+import { Prng } from '../../src/core/util/prng.ts';
 import { SOAK, soakOnly } from '../support/more.ts';
 import { DurableCluster } from './durable-cluster.ts';
 import type { Body } from './node-process.ts';

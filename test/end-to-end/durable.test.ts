@@ -1,8 +1,8 @@
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, expect, it } from 'vitest';
-import { checkLinearizability, type HistoryEvent, type Json } from '../../src/testing/histories/index.ts';
-import { Prng } from '../../src/util/prng.ts';
+import { Prng } from '../../src/core/util/prng.ts';
+import { checkLinearizability, type HistoryEvent, type Json } from '../../src/tools/histories/index.ts';
 import { SOAK, soakOnly } from '../support/more.ts';
 import { ignoreStalls } from '../support/stalls.ts';
 import { DurableCluster } from './durable-cluster.ts';

@@ -1,5 +1,5 @@
 import { afterEach, expect, it } from 'vitest';
-import { hashMembers } from '../../src/replica/cluster-identity.ts';
+import { hashMembers } from '../../src/core/replica/cluster-identity.ts';
 import { DurableCluster } from './durable-cluster.ts';
 
 /**

@@ -1,8 +1,8 @@
 import { EventEmitter } from 'node:events';
 import { PassThrough } from 'node:stream';
 import { setImmediate } from 'node:timers/promises';
-import { type NodeEnvironment, nodeCommand } from '../../src/cli/node.ts';
-import { isUsageError } from '../../src/util/usage.ts';
+import { isUsageError } from '../../src/core/util/usage.ts';
+import { type NodeEnvironment, nodeCommand } from '../../src/tools/cli/node.ts';
 import { SOAK } from '../support/more.ts';
 import { NodeProcess } from './node-process.ts';
 import { PipedNode } from './piped-node.ts';

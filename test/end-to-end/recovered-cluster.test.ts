@@ -1,7 +1,7 @@
 import { spawnSync } from 'node:child_process';
 import { rmSync } from 'node:fs';
 import { afterEach, expect, it } from 'vitest';
-import { inspectDirectory } from '../../src/cli/inspect-data.ts';
+import { inspectDirectory } from '../../src/tools/cli/inspect-data.ts';
 import { SOAK } from '../support/more.ts';
 import { DurableCluster } from './durable-cluster.ts';
 import { BUNDLE } from './node-process.ts';

@@ -4,7 +4,7 @@ import { join, resolve } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { SOAK, soakOnly } from '../support/more.ts';
 import { ignoreStalls } from '../support/stalls.ts';
-import { ran } from '../testing/processes/ran.ts';
+import { ran } from '../tools/processes/ran.ts';
 import { startPipedNode } from './inner-node.ts';
 
 // Maelstrom starts all nodes, and starts them again, with the same arguments.

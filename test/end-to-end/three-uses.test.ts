@@ -2,14 +2,18 @@ import { readdirSync, readFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import type { AnyEventObject, AnyMachineSnapshot, AnyStateMachine } from 'xstate';
-import { listCharts, listClients, type ProtocolDefinition } from '../../src/maelstrom/protocol/definition.ts';
-import { membersByRole, roleOf } from '../../src/maelstrom/protocol/roles.ts';
-import { machinesIn, withChildMachines } from '../../src/runtime/introspection/machines.ts';
-import { Coverage, mutantsOf, type PartialModel, pathsOf, takePath } from '../../src/testing/paths/index.ts';
-import { bindToNodes, countNodes } from '../../src/testing/workloads/user-protocol.ts';
-import { MaelstromCluster } from '../maelstrom/protocol/maelstrom-cluster.ts';
+import {
+  listCharts,
+  listClients,
+  type ProtocolDefinition,
+} from '../../src/core/maelstrom/protocol/definition.ts';
+import { membersByRole, roleOf } from '../../src/core/maelstrom/protocol/roles.ts';
+import { machinesIn, withChildMachines } from '../../src/core/runtime/introspection/machines.ts';
+import { Coverage, mutantsOf, type PartialModel, pathsOf, takePath } from '../../src/tools/paths/index.ts';
+import { bindToNodes, countNodes } from '../../src/tools/workloads/user-protocol.ts';
+import { MaelstromCluster } from '../core/maelstrom/protocol/maelstrom-cluster.ts';
 import { SOAK } from '../support/more.ts';
-import { expectRunnableExport } from '../ui/charts/exports.ts';
+import { expectRunnableExport } from '../tools/ui/charts/exports.ts';
 
 // Every example runs as a Maelstrom node if it is a protocol, survives its export, and gives model-based tests.
 

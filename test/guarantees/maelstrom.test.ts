@@ -1,7 +1,7 @@
 /** The README's guarantees of the Maelstrom node, each once, on three real processes with real disks. */
 import { expect, it } from 'vitest';
-import { faultsIn } from '../testing/processes/faults-in.ts';
-import { caught, type Ran, ran } from '../testing/processes/ran.ts';
+import { faultsIn } from '../tools/processes/faults-in.ts';
+import { caught, type Ran, ran } from '../tools/processes/ran.ts';
 
 /**
  * Runs `actorum test`. A busy machine may serve too little for a verdict, so the run is then repeated for longer, and

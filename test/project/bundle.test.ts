@@ -8,7 +8,7 @@ it('the executable contains the Maelstrom node, and no code of the server', () =
   // A source map lists each file from which the bundle has any code.
   const map = readFileSync(new URL('../../dist/actorum.js.map', import.meta.url), 'utf8');
   const files = (JSON.parse(map) as { sources: string[] }).sources.map((path) => path.replace('../', ''));
-  expect(files).toContain('src/replica/raft/registers/register-store.ts');
+  expect(files).toContain('src/core/replica/raft/registers/register-store.ts');
   expect(files).toContain('machines/register/linear.machine.ts');
   expect(files.filter((file) => SERVER_CODE.test(file))).toEqual([]);
 });

@@ -2,11 +2,11 @@ import { readdirSync, readFileSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { expect, expectTypeOf, it } from 'vitest';
 import { WORKLOADS, type Workload } from '../../machines/workloads.ts';
-import { checkCommand } from '../../src/cli/check.ts';
-import { simCommand } from '../../src/cli/sim.ts';
-import type { Requests } from '../../src/maelstrom/protocol/messages.ts';
-import { SOLUTIONS } from '../../src/maelstrom/solutions.ts';
-import { WORKLOAD_NAMES } from '../../src/testing/workloads/index.ts';
+import type { Requests } from '../../src/core/maelstrom/protocol/messages.ts';
+import { SOLUTIONS } from '../../src/core/maelstrom/solutions.ts';
+import { checkCommand } from '../../src/tools/cli/check.ts';
+import { simCommand } from '../../src/tools/cli/sim.ts';
+import { WORKLOAD_NAMES } from '../../src/tools/workloads/index.ts';
 import { runCommand } from '../support/command.ts';
 import { SOAK } from '../support/more.ts';
 

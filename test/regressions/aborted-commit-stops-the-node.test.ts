@@ -4,7 +4,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
-import { LmdbEngine } from '../../src/storage/files/lmdb-engine.ts';
+import { LmdbEngine } from '../../src/core/storage/files/lmdb-engine.ts';
 
 const MDB_BAD_TXN = -30782;
 const EIO = 5;

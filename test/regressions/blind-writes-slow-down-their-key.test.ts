@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import { vectorOf } from '../../machines/clocks/version-vector.ts';
 import type { NodeOutcome } from '../../machines/operations.ts';
-import { MAX_SIBLINGS } from '../../src/replica/gossip/siblings-limit.ts';
+import { MAX_SIBLINGS } from '../../src/core/replica/gossip/siblings-limit.ts';
 import { ReplicaCluster } from '../support/replica-cluster.ts';
 
 /**

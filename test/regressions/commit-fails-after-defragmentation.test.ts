@@ -4,8 +4,8 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
-import { LmdbEngine } from '../../src/storage/files/lmdb-engine.ts';
-import { LmdbFile } from '../../src/storage/files/lmdb-file.ts';
+import { LmdbEngine } from '../../src/core/storage/files/lmdb-engine.ts';
+import { LmdbFile } from '../../src/core/storage/files/lmdb-file.ts';
 
 it('a defragmented database has a free list, and no additional record', async () => {
   const directory = mkdtempSync(join(tmpdir(), 'actorum-compacted-'));

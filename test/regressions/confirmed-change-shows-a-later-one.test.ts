@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import type { Membership } from '../../machines/raft/types.ts';
-import { RegisterStore } from '../../src/replica/raft/registers/register-store.ts';
-import { ReplicatedState } from '../../src/replica/raft/replicated-state.ts';
+import { RegisterStore } from '../../src/core/replica/raft/registers/register-store.ts';
+import { ReplicatedState } from '../../src/core/replica/raft/replicated-state.ts';
 import { changeRequest, formatMembership } from '../support/memberships.ts';
 import { accepted } from '../support/messages.ts';
 import { effectsOf, servingLeader } from '../support/raft-chart.ts';

@@ -1,11 +1,11 @@
 import { expect, it } from 'vitest';
 import { membershipOf } from '../../machines/raft/membership.ts';
-import { Node } from '../../src/maelstrom/node.ts';
-import { createMember } from '../../src/replica/create-member.ts';
-import type { Disk } from '../../src/runtime/ports.ts';
-import { createCorruptionError } from '../../src/storage/storage-error.ts';
-import { DEFAULT_STORE } from '../../src/testing/simulator/host.ts';
-import { createReceiver } from '../../src/wire/receiver.ts';
+import { Node } from '../../src/core/maelstrom/node.ts';
+import { createMember } from '../../src/core/replica/create-member.ts';
+import type { Disk } from '../../src/core/runtime/ports.ts';
+import { createCorruptionError } from '../../src/core/storage/storage-error.ts';
+import { createReceiver } from '../../src/core/wire/receiver.ts';
+import { DEFAULT_STORE } from '../../src/tools/simulator/host.ts';
 
 /**
  * Found by the simulator (seed 6, checkpoints after 5 entries, flipped bits). A node whose checkpoint is

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
-import { readNemesis } from '../../src/testing/faults/grammar.ts';
-import { drawOptions, type SimulationOptions } from '../../src/testing/simulator/options.ts';
-import { createRun } from '../../src/testing/simulator/task.ts';
+import { readNemesis } from '../../src/tools/faults/grammar.ts';
+import { drawOptions, type SimulationOptions } from '../../src/tools/simulator/options.ts';
+import { createRun } from '../../src/tools/simulator/task.ts';
 import { soakOnly } from '../support/more.ts';
 
 /** The options that showed the bug, where a seed draws other ones. */

@@ -1,6 +1,6 @@
 // A simulated client sent its first request while the node still opened its disk. The checker reported a missing echo.
 import { expect, it } from 'vitest';
-import { simCommand } from '../../src/cli/sim.ts';
+import { simCommand } from '../../src/tools/cli/sim.ts';
 import { runCommand } from '../support/command.ts';
 
 it('clients of echo wait until the nodes have started', async () => {

@@ -4,8 +4,8 @@ import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 import { expect, it } from 'vitest';
 import { createMachine, spawnChild } from 'xstate';
-import { protocol } from '../../src/maelstrom/protocol/index.ts';
-import { NodeActor } from '../../src/maelstrom/protocol/node-actor.ts';
+import { protocol } from '../../src/core/maelstrom/protocol/index.ts';
+import { NodeActor } from '../../src/core/maelstrom/protocol/node-actor.ts';
 
 const CHILDREN = 1000;
 const ID_BYTES = 10_000;

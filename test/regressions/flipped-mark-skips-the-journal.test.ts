@@ -2,9 +2,9 @@ import { linkSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, it } from 'vitest';
-import { openJournal, viewJournal } from '../../src/storage/files/journal-file.ts';
-import { LmdbEngine } from '../../src/storage/files/lmdb-engine.ts';
-import { StorageError } from '../../src/storage/storage-error.ts';
+import { openJournal, viewJournal } from '../../src/core/storage/files/journal-file.ts';
+import { LmdbEngine } from '../../src/core/storage/files/lmdb-engine.ts';
+import { StorageError } from '../../src/core/storage/storage-error.ts';
 import { copyAsAfterCrash } from '../support/crash-copy.ts';
 
 /**

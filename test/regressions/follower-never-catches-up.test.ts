@@ -1,8 +1,8 @@
 import { expect, it } from 'vitest';
-import { readNemesis } from '../../src/testing/faults/grammar.ts';
-import { readMoves } from '../../src/testing/simulator/moves.ts';
-import { CALM, drawOptions, replayCommand } from '../../src/testing/simulator/options.ts';
-import { LogRun, simulate } from '../../src/testing/simulator/stores/log-run.ts';
+import { readNemesis } from '../../src/tools/faults/grammar.ts';
+import { readMoves } from '../../src/tools/simulator/moves.ts';
+import { CALM, drawOptions, replayCommand } from '../../src/tools/simulator/options.ts';
+import { LogRun, simulate } from '../../src/tools/simulator/stores/log-run.ts';
 
 /**
  * Found by the simulator. A follower refused the last chunk of a snapshot for ever.

@@ -1,12 +1,12 @@
 import { expect, it } from 'vitest';
 import { lastIndex } from '../../machines/raft/log.ts';
 import { findProtocolViolation } from '../../machines/raft/message-validation.ts';
-import { Node } from '../../src/maelstrom/node.ts';
-import { ClusterIdentity, hashMembers } from '../../src/replica/cluster-identity.ts';
-import { createMember } from '../../src/replica/create-member.ts';
-import { VolatileDisk } from '../../src/storage/volatile-disk.ts';
-import { DEFAULT_STORE } from '../../src/testing/simulator/host.ts';
-import { createReceiver } from '../../src/wire/receiver.ts';
+import { Node } from '../../src/core/maelstrom/node.ts';
+import { ClusterIdentity, hashMembers } from '../../src/core/replica/cluster-identity.ts';
+import { createMember } from '../../src/core/replica/create-member.ts';
+import { VolatileDisk } from '../../src/core/storage/volatile-disk.ts';
+import { createReceiver } from '../../src/core/wire/receiver.ts';
+import { DEFAULT_STORE } from '../../src/tools/simulator/host.ts';
 import { accepted } from '../support/messages.ts';
 import { servingLeader } from '../support/raft-chart.ts';
 

@@ -2,12 +2,12 @@ import { describe, expect, it } from 'vitest';
 import { lengthOf } from '../../machines/json.ts';
 import type { RegisterOperation } from '../../machines/operations.ts';
 import type { AppendRequest, ForwardResponse, PeerMessage } from '../../machines/raft/events.ts';
-import { RaftReplica } from '../../src/replica/raft/raft-replica.ts';
-import { RegisterStore } from '../../src/replica/raft/registers/register-store.ts';
-import { NodeStreams } from '../../src/replica/replica.ts';
-import { listen } from '../../src/runtime/chart-actor.ts';
-import { VolatileDisk } from '../../src/storage/volatile-disk.ts';
-import { Schedule, simulatedTimers } from '../../src/testing/simulator/schedule.ts';
+import { RaftReplica } from '../../src/core/replica/raft/raft-replica.ts';
+import { RegisterStore } from '../../src/core/replica/raft/registers/register-store.ts';
+import { NodeStreams } from '../../src/core/replica/replica.ts';
+import { listen } from '../../src/core/runtime/chart-actor.ts';
+import { VolatileDisk } from '../../src/core/storage/volatile-disk.ts';
+import { Schedule, simulatedTimers } from '../../src/tools/simulator/schedule.ts';
 import { soakOnly } from '../support/more.ts';
 
 /**

@@ -5,8 +5,8 @@
  */
 
 import { expect, it } from 'vitest';
-import { recoveryHint } from '../../src/replica/notices.ts';
-import { ScriptedCluster } from '../maelstrom/golden/cluster.ts';
+import { recoveryHint } from '../../src/core/replica/notices.ts';
+import { ScriptedCluster } from '../core/maelstrom/golden/cluster.ts';
 import { accepted } from '../support/messages.ts';
 import { servingLeader } from '../support/raft-chart.ts';
 

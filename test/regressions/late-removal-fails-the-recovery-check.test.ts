@@ -1,8 +1,8 @@
 import { expect, it } from 'vitest';
 import { isJoint } from '../../machines/raft/membership.ts';
-import { readNemesis } from '../../src/testing/faults/grammar.ts';
-import { CALM, drawOptions, replayCommand } from '../../src/testing/simulator/options.ts';
-import { LogRun } from '../../src/testing/simulator/stores/log-run.ts';
+import { readNemesis } from '../../src/tools/faults/grammar.ts';
+import { CALM, drawOptions, replayCommand } from '../../src/tools/simulator/options.ts';
+import { LogRun } from '../../src/tools/simulator/stores/log-run.ts';
 
 /**
  * Found by the simulator (seed 5040503). It reported that a node had not applied the last entry after recovery.

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import type { RaftEffect, RaftEvent } from '../../machines/raft/events.ts';
 import { raftMachine } from '../../machines/raft/raft.machine.ts';
-import { createStepper } from '../../src/runtime/step.ts';
+import { createStepper } from '../../src/core/runtime/step.ts';
 import { restored } from '../support/raft-chart.ts';
 
 /**

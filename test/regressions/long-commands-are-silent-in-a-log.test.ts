@@ -1,6 +1,6 @@
 import { afterEach, expect, it, vi } from 'vitest';
-import { checkCommand } from '../../src/cli/check.ts';
-import { simCommand } from '../../src/cli/sim.ts';
+import { checkCommand } from '../../src/tools/cli/check.ts';
+import { simCommand } from '../../src/tools/cli/sim.ts';
 import { runCommand } from '../support/command.ts';
 
 /**

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
-import { readNemesis } from '../../src/testing/faults/grammar.ts';
-import { CALM, drawOptions, replayCommand } from '../../src/testing/simulator/options.ts';
-import { simulate } from '../../src/testing/simulator/stores/log-run.ts';
+import { readNemesis } from '../../src/tools/faults/grammar.ts';
+import { CALM, drawOptions, replayCommand } from '../../src/tools/simulator/options.ts';
+import { simulate } from '../../src/tools/simulator/stores/log-run.ts';
 
 /**
  * Found by the simulator (seed 5040504). It reported that "none of 3 reads succeeded" at a node that had served them.

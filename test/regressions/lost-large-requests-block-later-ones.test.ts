@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
 import { createRequestContext } from '../../machines/requests/context.ts';
-import { LeaderLink } from '../../src/replica/raft/leader-link.ts';
+import { LeaderLink } from '../../src/core/replica/raft/leader-link.ts';
 import { submission } from '../support/requests.ts';
 
 function write(first: number, bytes: number, forwardedMs: number | null) {

@@ -1,5 +1,5 @@
 import { expect, it, onTestFinished } from 'vitest';
-import { hashMembers } from '../../src/replica/cluster-identity.ts';
+import { hashMembers } from '../../src/core/replica/cluster-identity.ts';
 import { DurableCluster } from '../end-to-end/durable-cluster.ts';
 
 /**

@@ -2,8 +2,8 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, it } from 'vitest';
-import { openJournal } from '../../src/storage/files/journal-file.ts';
-import { LmdbEngine } from '../../src/storage/files/lmdb-engine.ts';
+import { openJournal } from '../../src/core/storage/files/journal-file.ts';
+import { LmdbEngine } from '../../src/core/storage/files/lmdb-engine.ts';
 
 /**
  * The latest acknowledged writes are only in a journal. If that file was missing, for example because only

@@ -5,9 +5,9 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { ProcessCluster, type ProcessMember, StartError } from '../../src/testing/processes/cluster.ts';
-import { Network } from '../../src/testing/processes/network.ts';
-import { Prng } from '../../src/util/prng.ts';
+import { Prng } from '../../src/core/util/prng.ts';
+import { ProcessCluster, type ProcessMember, StartError } from '../../src/tools/processes/cluster.ts';
+import { Network } from '../../src/tools/processes/network.ts';
 
 let root = '';
 beforeAll(() => {

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { ScriptedCluster } from '../maelstrom/golden/cluster.ts';
+import { ScriptedCluster } from '../core/maelstrom/golden/cluster.ts';
 
 /**
  * Found by the simulator (`--workload ryw-kv --nemesis lost-disk@0.1`). n3 had answered a client, and was

@@ -2,7 +2,7 @@
 
 import { expect, it } from 'vitest';
 import { assign, createMachine } from 'xstate';
-import { pathsOf } from '../../src/testing/paths/index.ts';
+import { pathsOf } from '../../src/tools/paths/index.ts';
 
 class Ballot {}
 

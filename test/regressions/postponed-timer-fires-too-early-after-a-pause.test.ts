@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { Schedule, simulatedTimers } from '../../src/testing/simulator/schedule.ts';
+import { Schedule, simulatedTimers } from '../../src/tools/simulator/schedule.ts';
 
 /**
  * Found by comparing traces of paused nodes with those of an earlier version. A node postponed a timer and

@@ -2,12 +2,12 @@
 // than 24 days overflowed `setTimeout`, so the node woke up and printed a warning every millisecond.
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { createMachine } from 'xstate';
-import { NamedTimers } from '../../src/host/clock.ts';
-import { always, protocol } from '../../src/maelstrom/protocol/index.ts';
-import { CALM, drawProtocolOptions } from '../../src/testing/simulator/options.ts';
-import { ProtocolRun } from '../../src/testing/simulator/protocol-run.ts';
-import { summarizeProtocol } from '../../src/testing/simulator/read-options.ts';
-import { DueQueue } from '../../src/util/due-queue.ts';
+import { NamedTimers } from '../../src/core/host/clock.ts';
+import { always, protocol } from '../../src/core/maelstrom/protocol/index.ts';
+import { DueQueue } from '../../src/core/util/due-queue.ts';
+import { CALM, drawProtocolOptions } from '../../src/tools/simulator/options.ts';
+import { ProtocolRun } from '../../src/tools/simulator/protocol-run.ts';
+import { summarizeProtocol } from '../../src/tools/simulator/read-options.ts';
 
 it('drops cancelled timers that are behind a heartbeat', () => {
   const add = vi.spyOn(DueQueue.prototype, 'add');

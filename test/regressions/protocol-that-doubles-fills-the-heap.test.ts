@@ -2,11 +2,11 @@
 // ended the process without a report.
 import { describe, expect, it } from 'vitest';
 import { assign, createMachine, raise } from 'xstate';
-import { eventually, protocol, send } from '../../src/maelstrom/protocol/index.ts';
-import { check } from '../../src/testing/model-check/check.ts';
-import { CALM, drawProtocolOptions } from '../../src/testing/simulator/options.ts';
-import { ProtocolRun } from '../../src/testing/simulator/protocol-run.ts';
-import { summarizeProtocol } from '../../src/testing/simulator/read-options.ts';
+import { eventually, protocol, send } from '../../src/core/maelstrom/protocol/index.ts';
+import { check } from '../../src/tools/model-check/check.ts';
+import { CALM, drawProtocolOptions } from '../../src/tools/simulator/options.ts';
+import { ProtocolRun } from '../../src/tools/simulator/protocol-run.ts';
+import { summarizeProtocol } from '../../src/tools/simulator/read-options.ts';
 import { SOAK } from '../support/more.ts';
 
 const ping = send('n1', { type: 'ping', text: 'a' });

@@ -11,10 +11,10 @@ import { acceptEntries } from '../../machines/raft/following.ts';
 import { raftMachine } from '../../machines/raft/raft.machine.ts';
 import { confirmReads, majorityConfirmedRound } from '../../machines/raft/reads.ts';
 import { installSnapshot } from '../../machines/raft/snapshot-receiver.ts';
-import { createStepper } from '../../src/runtime/step.ts';
-import { check } from '../../src/testing/model-check/check.ts';
-import { createRaftSearch, RAFT_SEARCHES } from '../../src/testing/model-check/models/raft-searches.ts';
-import { drawOptions } from '../../src/testing/simulator/options.ts';
+import { createStepper } from '../../src/core/runtime/step.ts';
+import { check } from '../../src/tools/model-check/check.ts';
+import { createRaftSearch, RAFT_SEARCHES } from '../../src/tools/model-check/models/raft-searches.ts';
+import { drawOptions } from '../../src/tools/simulator/options.ts';
 import { simulateChart } from '../support/simulate-chart.ts';
 
 const { guard, update } = chartActions<RaftContext, RaftEvent, RaftEffect>();

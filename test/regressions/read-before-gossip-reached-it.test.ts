@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
-import { readNemesis } from '../../src/testing/faults/grammar.ts';
-import { drawOptions, replayCommand } from '../../src/testing/simulator/options.ts';
-import { simulateConflictStore } from '../../src/testing/simulator/stores/conflict-store-run.ts';
+import { readNemesis } from '../../src/tools/faults/grammar.ts';
+import { drawOptions, replayCommand } from '../../src/tools/simulator/options.ts';
+import { simulateConflictStore } from '../../src/tools/simulator/stores/conflict-store-run.ts';
 
 /**
  * Found by the simulator (lww-kv with full disks). The run failed with "without writes no value changes",

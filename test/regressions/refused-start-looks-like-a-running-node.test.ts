@@ -1,8 +1,8 @@
 import { expect, it } from 'vitest';
-import { readNemesis } from '../../src/testing/faults/grammar.ts';
-import { drawOptions } from '../../src/testing/simulator/options.ts';
-import { simulate } from '../../src/testing/simulator/stores/log-run.ts';
-import { apply, emptyWorld } from '../../src/trace/world.ts';
+import { apply, emptyWorld } from '../../src/core/trace/world.ts';
+import { readNemesis } from '../../src/tools/faults/grammar.ts';
+import { drawOptions } from '../../src/tools/simulator/options.ts';
+import { simulate } from '../../src/tools/simulator/stores/log-run.ts';
 import { soakOnly } from '../support/more.ts';
 
 /**

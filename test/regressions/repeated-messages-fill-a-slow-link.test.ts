@@ -1,13 +1,13 @@
 import { expect, it } from 'vitest';
-import { readNemesis } from '../../src/testing/faults/grammar.ts';
-import { readMoves } from '../../src/testing/simulator/moves.ts';
+import { readNemesis } from '../../src/tools/faults/grammar.ts';
+import { readMoves } from '../../src/tools/simulator/moves.ts';
 import {
   CALM,
   drawOptions,
   replayCommand,
   type SimulationOptions,
-} from '../../src/testing/simulator/options.ts';
-import { LogRun, simulate } from '../../src/testing/simulator/stores/log-run.ts';
+} from '../../src/tools/simulator/options.ts';
+import { LogRun, simulate } from '../../src/tools/simulator/stores/log-run.ts';
 import { soakOnly } from '../support/more.ts';
 
 /**

@@ -1,5 +1,5 @@
 import { beforeEach, describe, expect, it } from 'vitest';
-import { ScriptedCluster } from '../maelstrom/golden/cluster.ts';
+import { ScriptedCluster } from '../core/maelstrom/golden/cluster.ts';
 
 /**
  * n3 was replaced by another machine with the same name, whose clock was an hour behind. For an hour, every

@@ -1,12 +1,12 @@
 /** A sole voter leads before its term is durable. It finished queued entries then, and answered them in that term. */
 
 import { expect, it, vi } from 'vitest';
-import { RaftReplica } from '../../src/replica/raft/raft-replica.ts';
-import { RegisterStore } from '../../src/replica/raft/registers/register-store.ts';
-import { NodeStreams, type ReplicaOptions } from '../../src/replica/replica.ts';
-import { emit } from '../../src/runtime/chart-actor.ts';
-import type { Ports } from '../../src/runtime/ports.ts';
-import { VolatileDisk } from '../../src/storage/volatile-disk.ts';
+import { RaftReplica } from '../../src/core/replica/raft/raft-replica.ts';
+import { RegisterStore } from '../../src/core/replica/raft/registers/register-store.ts';
+import { NodeStreams, type ReplicaOptions } from '../../src/core/replica/replica.ts';
+import { emit } from '../../src/core/runtime/chart-actor.ts';
+import type { Ports } from '../../src/core/runtime/ports.ts';
+import { VolatileDisk } from '../../src/core/storage/volatile-disk.ts';
 
 it('a leader responds to a forwarded request only once its term is durable', () => {
   const disk = new VolatileDisk();

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { isAlive, readStatFromPs } from '../../src/storage/files/data-directory.ts';
+import { isAlive, readStatFromPs } from '../../src/core/storage/files/data-directory.ts';
 import { isInstalled } from '../support/programs.ts';
 
 /**

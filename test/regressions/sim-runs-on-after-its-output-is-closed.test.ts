@@ -1,5 +1,5 @@
 import { afterEach, expect, it, vi } from 'vitest';
-import { simCommand } from '../../src/cli/sim.ts';
+import { simCommand } from '../../src/tools/cli/sim.ts';
 
 afterEach(() => vi.restoreAllMocks());
 

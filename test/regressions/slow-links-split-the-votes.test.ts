@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
-import { SimulatedHost } from '../../src/testing/simulator/host.ts';
-import { Schedule } from '../../src/testing/simulator/schedule.ts';
-import { Prng } from '../../src/util/prng.ts';
+import { Prng } from '../../src/core/util/prng.ts';
+import { SimulatedHost } from '../../src/tools/simulator/host.ts';
+import { Schedule } from '../../src/tools/simulator/schedule.ts';
 import { soakOnly } from '../support/more.ts';
 
 /**

@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
-import { drawOptions } from '../../src/testing/simulator/options.ts';
-import { simulate } from '../../src/testing/simulator/stores/log-run.ts';
+import { drawOptions } from '../../src/tools/simulator/options.ts';
+import { simulate } from '../../src/tools/simulator/stores/log-run.ts';
 
 /**
  * Found by the simulator. It reported two leaders in term 3.

@@ -2,7 +2,7 @@ import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'n
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, it, vi } from 'vitest';
-import { identifyOwnProcess, lockDirectory } from '../../src/storage/files/data-directory.ts';
+import { identifyOwnProcess, lockDirectory } from '../../src/core/storage/files/data-directory.ts';
 
 /**
  * Two processes could lock one data directory if a third released it at the same moment. A process locks a

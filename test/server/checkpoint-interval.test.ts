@@ -1,7 +1,7 @@
 /** The interval between checkpoints grows with the state, within the limits of the disk. */
 
 import { expect, it, onTestFinished, vi } from 'vitest';
-import { DiskSpace } from '../../src/storage/files/disk-space.ts';
+import { DiskSpace } from '../../src/core/storage/files/disk-space.ts';
 import { EmbeddedCluster } from './embedded-cluster.ts';
 
 const VALUE_BYTES = 20_000;

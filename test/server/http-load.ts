@@ -1,3 +1,4 @@
+import { Prng } from '../../src/core/util/prng.ts';
 import {
   checkIndices,
   checkLinearizability,
@@ -5,8 +6,7 @@ import {
   type HistoryEvent,
   KEY_DOES_NOT_EXIST,
   linearizableEvents,
-} from '../../src/testing/histories/index.ts';
-import { Prng } from '../../src/util/prng.ts';
+} from '../../src/tools/histories/index.ts';
 import { SOAK } from '../support/more.ts';
 
 type Operation = Pick<HistoryEvent, 'f' | 'key' | 'value' | 'token' | 'session'>;

@@ -1,6 +1,6 @@
 import { afterEach, describe, expect, it } from 'vitest';
-import type { TraceRecord } from '../../src/trace/format.ts';
-import { findNodes, joinMessages } from '../../src/ui/inspect/cluster.ts';
+import type { TraceRecord } from '../../src/core/trace/format.ts';
+import { findNodes, joinMessages } from '../../src/tools/ui/inspect/cluster.ts';
 import { startServer, type TestServer } from './test-server.ts';
 
 const body = { type: 'vote.request', term: 2 };

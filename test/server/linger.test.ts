@@ -1,7 +1,7 @@
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { ERROR } from '../../machines/error-codes.ts';
-import { yieldToEventLoop } from '../../src/host/clock.ts';
-import type { DiskFailure } from '../../src/runtime/ports.ts';
+import { yieldToEventLoop } from '../../src/core/host/clock.ts';
+import type { DiskFailure } from '../../src/core/runtime/ports.ts';
 import { loneNode } from './lone-node.ts';
 
 /** A leader whose first write waits for the disk. Its timers stand still. */

@@ -1,7 +1,7 @@
 import { onTestFinished, vi } from 'vitest';
-import type { OpenedDisk } from '../../src/replica/replica.ts';
-import { volatileStorage } from '../../src/replica/volatile-storage.ts';
-import type { Disk } from '../../src/runtime/ports.ts';
+import type { OpenedDisk } from '../../src/core/replica/replica.ts';
+import { volatileStorage } from '../../src/core/replica/volatile-storage.ts';
+import type { Disk } from '../../src/core/runtime/ports.ts';
 import { NetworkNode } from '../../src/server/stores/raft/network-node.ts';
 import type { PeerTransport } from '../../src/server/transport/peer-transport.ts';
 import { NO_PEERS } from '../../src/server/transport/peer-transport.ts';

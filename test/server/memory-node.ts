@@ -1,6 +1,8 @@
 import { NEVER, Subject } from 'rxjs';
 import type { Json } from '../../machines/json.ts';
-import { StateItems } from '../../src/replica/raft/state-items.ts';
+import { StateItems } from '../../src/core/replica/raft/state-items.ts';
+import type { Tracer } from '../../src/core/trace/tracer.ts';
+import { runToEnd } from '../../src/core/util/sliced.ts';
 import type { StoreResponse } from '../../src/server/actors/actor-service.ts';
 import { ActorTypes } from '../../src/server/actors/model/actor-types.ts';
 import { ProgressRelay } from '../../src/server/stores/progress-relay.ts';
@@ -9,8 +11,6 @@ import { KeyStore } from '../../src/server/stores/raft/keys/key-store.ts';
 import type { NodeStatus, ServedNode } from '../../src/server/stores/raft/served-node.ts';
 import type { PeerState } from '../../src/server/transport/peer-transport.ts';
 import type { ClientOperation, ClientOutcome } from '../../src/server/wire/operations.ts';
-import type { Tracer } from '../../src/trace/tracer.ts';
-import { runToEnd } from '../../src/util/sliced.ts';
 import { codeOf } from './in-process.ts';
 
 /** A node without a cluster, whose state is in memory. Tests can let its next requests fail. */

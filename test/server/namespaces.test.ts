@@ -1,6 +1,6 @@
 import { afterEach, expect, it } from 'vitest';
-import { freshSeed } from '../../src/host/entropy.ts';
-import { Prng } from '../../src/util/prng.ts';
+import { freshSeed } from '../../src/core/host/entropy.ts';
+import { Prng } from '../../src/core/util/prng.ts';
 import { SOAK } from '../support/more.ts';
 import { HttpLoad, pause } from './http-load.ts';
 import { leaderOf, ServedCluster } from './served-cluster.ts';

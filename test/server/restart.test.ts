@@ -2,8 +2,8 @@
 
 import { join } from 'node:path';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
-import { AppliedState } from '../../src/replica/raft/applied-state.ts';
-import { BLOCKED } from '../../src/replica/raft/apply-queue.ts';
+import { AppliedState } from '../../src/core/replica/raft/applied-state.ts';
+import { BLOCKED } from '../../src/core/replica/raft/apply-queue.ts';
 import { IdleCheckpoints } from '../../src/server/stores/raft/idle-checkpoints.ts';
 import { copyAsAfterCrash } from '../support/crash-copy.ts';
 import { ignoreStalls } from '../support/stalls.ts';

@@ -1,7 +1,7 @@
 import type { ChildProcess } from 'node:child_process';
 import { subscribe } from 'node:diagnostics_channel';
 import type { Reporter, SerializedError, TestModule, Vitest } from 'vitest/node';
-import { counted } from '../../src/util/format.ts';
+import { counted } from '../../src/core/util/format.ts';
 import { findBrowser } from './browser.ts';
 import { SOAK } from './more.ts';
 import { hasPgBouncer, hasPostgres } from './postgres.ts';

@@ -1,5 +1,5 @@
 import { fraction, nextRandom } from '../../machines/random.ts';
-import { hashPosition } from '../../src/replica/gossip/digest-trie.ts';
+import { hashPosition } from '../../src/core/replica/gossip/digest-trie.ts';
 
 /**
  * Returns 2^`doublings` ids of items with the same hash. The hash reads an id from left to right. So if two

@@ -1,6 +1,6 @@
 import { vi } from 'vitest';
-import type { LoadServerTools } from '../../src/cli/server-tools.ts';
-import { isUsageError } from '../../src/util/usage.ts';
+import { isUsageError } from '../../src/core/util/usage.ts';
+import type { LoadServerTools } from '../../src/tools/cli/server-tools.ts';
 
 export type Printed = { readonly status: number; readonly stdout: string; readonly stderr: string };
 

@@ -1,6 +1,6 @@
-import type { DiskFailure } from '../../src/runtime/ports.ts';
-import type { Engine, Key, Put } from '../../src/storage/engine.ts';
-import { MemoryEngine } from '../../src/storage/memory-engine.ts';
+import type { DiskFailure } from '../../src/core/runtime/ports.ts';
+import type { Engine, Key, Put } from '../../src/core/storage/engine.ts';
+import { MemoryEngine } from '../../src/core/storage/memory-engine.ts';
 
 type Flight = {
   readonly batch: readonly Put<Uint8Array>[];

@@ -2,13 +2,13 @@ import assert from 'node:assert/strict';
 import type { Json } from '../../machines/json.ts';
 import type { Entry } from '../../machines/raft/events.ts';
 import type { Checkpoint, StateItem } from '../../machines/raft/types.ts';
-import { loadEntries } from '../../src/replica/raft/applied-state.ts';
-import type { DiskWrite, StateChange } from '../../src/runtime/ports.ts';
-import { type DurableDisk, type Opened, openDisk } from '../../src/storage/durable-disk.ts';
-import type { Engine } from '../../src/storage/engine.ts';
-import { itemKey, stateTable, versionRange } from '../../src/storage/keys.ts';
-import { ChecksumCodec } from '../../src/storage/records.ts';
-import { recover } from '../../src/storage/recovery.ts';
+import { loadEntries } from '../../src/core/replica/raft/applied-state.ts';
+import type { DiskWrite, StateChange } from '../../src/core/runtime/ports.ts';
+import { type DurableDisk, type Opened, openDisk } from '../../src/core/storage/durable-disk.ts';
+import type { Engine } from '../../src/core/storage/engine.ts';
+import { itemKey, stateTable, versionRange } from '../../src/core/storage/keys.ts';
+import { ChecksumCodec } from '../../src/core/storage/records.ts';
+import { recover } from '../../src/core/storage/recovery.ts';
 
 /** The expected content of a disk. Every write is applied at once to values in memory. */
 export type DiskModel = {

@@ -1,4 +1,4 @@
-import type { Disk, DiskFailure, DiskWrite } from '../../src/runtime/ports.ts';
+import type { Disk, DiskFailure, DiskWrite } from '../../src/core/runtime/ports.ts';
 
 export const FULL: DiskFailure = { kind: 'full', text: 'the disk is full' };
 

@@ -5,7 +5,7 @@ import { lastIndex, NO_BASE, slice } from '../../machines/raft/log.ts';
 import { raftMachine } from '../../machines/raft/raft.machine.ts';
 import { triage } from '../../machines/raft/terms.ts';
 import type { Checkpoint } from '../../machines/raft/types.ts';
-import { createStepper } from '../../src/runtime/step.ts';
+import { createStepper } from '../../src/core/runtime/step.ts';
 import { accepted, appendRequest, preVoteResponse, voteResponse } from './messages.ts';
 import { createRaftMutant } from './raft-mutants.ts';
 

@@ -2,7 +2,7 @@ import { chartActions } from '../../machines/chart.ts';
 import type { RaftContext } from '../../machines/raft/context.ts';
 import type { RaftEffect, RaftEvent } from '../../machines/raft/events.ts';
 import { raftMachine } from '../../machines/raft/raft.machine.ts';
-import { listStates } from '../../src/runtime/introspection/machines.ts';
+import { listStates } from '../../src/core/runtime/introspection/machines.ts';
 import {
   buildBounded,
   configOf,
@@ -11,8 +11,8 @@ import {
   setTransitions,
   stateConfig,
   transitionList,
-} from '../../src/testing/paths/config.ts';
-import { stateName, transitionsOf } from '../../src/testing/paths/names.ts';
+} from '../../src/tools/paths/config.ts';
+import { stateName, transitionsOf } from '../../src/tools/paths/names.ts';
 
 /** Mechanical changes of the Raft chart: each use of an action is dropped, and each use of a guard is forced both ways. */
 

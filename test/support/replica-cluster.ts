@@ -2,16 +2,16 @@ import type { Item } from '../../machines/conflict-store/items.ts';
 import { canonical, type Json } from '../../machines/json.ts';
 import type { ClientResponse } from '../../machines/maelstrom/events.ts';
 import type { NodeOperation, NodeOutcome } from '../../machines/operations.ts';
-import { ConflictStoreReplica } from '../../src/replica/gossip/conflict-store-replica.ts';
-import { isTombstone } from '../../src/replica/gossip/items.ts';
-import { NodeStreams } from '../../src/replica/replica.ts';
-import { type ActorStep, listen } from '../../src/runtime/chart-actor.ts';
-import type { Timers } from '../../src/runtime/ports.ts';
-import { VolatileDisk } from '../../src/storage/volatile-disk.ts';
-import { Schedule, type Scheduled } from '../../src/testing/simulator/schedule.ts';
-import { Prng } from '../../src/util/prng.ts';
-import { keyValueProtocol } from '../../src/wire/messages.ts';
-import { peerMessage } from '../../src/wire/peer-messages.ts';
+import { ConflictStoreReplica } from '../../src/core/replica/gossip/conflict-store-replica.ts';
+import { isTombstone } from '../../src/core/replica/gossip/items.ts';
+import { NodeStreams } from '../../src/core/replica/replica.ts';
+import { type ActorStep, listen } from '../../src/core/runtime/chart-actor.ts';
+import type { Timers } from '../../src/core/runtime/ports.ts';
+import { VolatileDisk } from '../../src/core/storage/volatile-disk.ts';
+import { Prng } from '../../src/core/util/prng.ts';
+import { keyValueProtocol } from '../../src/core/wire/messages.ts';
+import { peerMessage } from '../../src/core/wire/peer-messages.ts';
+import { Schedule, type Scheduled } from '../../src/tools/simulator/schedule.ts';
 import { StoreDisk } from './store-disk.ts';
 
 /** The faults of the network between nodes. */

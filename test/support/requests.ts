@@ -2,9 +2,9 @@ import type { ClientResponse } from '../../machines/maelstrom/events.ts';
 import type { NodeOutcome } from '../../machines/operations.ts';
 import type { Incarnation, MessageBody, PeerMessage } from '../../machines/raft/events.ts';
 import type { Result, SettledRead, Submission } from '../../machines/requests/events.ts';
-import { RegisterStore } from '../../src/replica/raft/registers/register-store.ts';
-import { Requests, type RequestsEvent, type RequestsSettings } from '../../src/replica/raft/requests.ts';
-import { emit, listen } from '../../src/runtime/chart-actor.ts';
+import { RegisterStore } from '../../src/core/replica/raft/registers/register-store.ts';
+import { Requests, type RequestsEvent, type RequestsSettings } from '../../src/core/replica/raft/requests.ts';
+import { emit, listen } from '../../src/core/runtime/chart-actor.ts';
 import { write } from './messages.ts';
 
 const registers = new RegisterStore();

@@ -1,6 +1,6 @@
-import { raftStepper } from '../../src/replica/raft/raft-core.ts';
-import type { SimulationOptions } from '../../src/testing/simulator/options.ts';
-import { type SimulationResult, simulate } from '../../src/testing/simulator/stores/log-run.ts';
+import { raftStepper } from '../../src/core/replica/raft/raft-core.ts';
+import type { SimulationOptions } from '../../src/tools/simulator/options.ts';
+import { type SimulationResult, simulate } from '../../src/tools/simulator/stores/log-run.ts';
 
 /** Simulates a cluster whose nodes run another version of the Raft chart. */
 export function simulateChart(stepper: typeof raftStepper, options: SimulationOptions): SimulationResult {

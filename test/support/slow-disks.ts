@@ -1,12 +1,12 @@
 import type { NodeOutcome } from '../../machines/operations.ts';
 import type { RaftMessage } from '../../machines/raft/events.ts';
-import { RaftReplica } from '../../src/replica/raft/raft-replica.ts';
-import { RegisterStore } from '../../src/replica/raft/registers/register-store.ts';
-import { NodeStreams } from '../../src/replica/replica.ts';
-import { listen } from '../../src/runtime/chart-actor.ts';
-import type { Disk, Timers } from '../../src/runtime/ports.ts';
-import { Schedule, type Scheduled } from '../../src/testing/simulator/schedule.ts';
-import { Prng } from '../../src/util/prng.ts';
+import { RaftReplica } from '../../src/core/replica/raft/raft-replica.ts';
+import { RegisterStore } from '../../src/core/replica/raft/registers/register-store.ts';
+import { NodeStreams } from '../../src/core/replica/replica.ts';
+import { listen } from '../../src/core/runtime/chart-actor.ts';
+import type { Disk, Timers } from '../../src/core/runtime/ports.ts';
+import { Prng } from '../../src/core/util/prng.ts';
+import { Schedule, type Scheduled } from '../../src/tools/simulator/schedule.ts';
 
 type Sync = Parameters<Disk['sync']>[0];
 

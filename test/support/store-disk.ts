@@ -1,5 +1,5 @@
 import type { Json } from '../../machines/json.ts';
-import type { Disk, DiskFailure, DiskWrite, Restored } from '../../src/runtime/ports.ts';
+import type { Disk, DiskFailure, DiskWrite, Restored } from '../../src/core/runtime/ports.ts';
 
 type Store = { readonly items: Map<string, string>; counters: { [name: string]: Json } };
 

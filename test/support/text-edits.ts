@@ -1,5 +1,5 @@
 import fc from 'fast-check';
-import { fmix32 } from '../../src/util/hash.ts';
+import { fmix32 } from '../../src/core/util/hash.ts';
 
 /** Random changes of long texts, for the tests of deltas. The texts are valid within a JSON string. */
 

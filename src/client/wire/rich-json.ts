@@ -1,5 +1,5 @@
 import { fromJson, type JsonText, TYPES_MARK } from '../../../machines/json.ts';
-import { nameClass } from '../../util/class-name.ts';
+import { nameClass } from '../../core/util/class-name.ts';
 import {
   binaryKindOf,
   decodeBytes,

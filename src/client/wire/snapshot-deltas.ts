@@ -1,5 +1,5 @@
 import { fromJson } from '../../../machines/json.ts';
-import { hash } from '../../util/hash.ts';
+import { hash } from '../../core/util/hash.ts';
 
 /**
  * The parts of a delta-encoded stream that nodes and clients share. In place of a snapshot, such a stream may send a JSON

@@ -3,9 +3,9 @@ import type { ActorCount, ListedActor } from '../../client/actor-list.ts';
 import { RequestFailed } from '../../client/request-failed.ts';
 import type { ActorSnapshot, DetailedSnapshot, HistoryStep, OpenInvocation } from '../../client/snapshots.ts';
 import type { BulkResult } from '../../client/wire/actor-lists.ts';
-import { utcText, wallMs } from '../../host/clock.ts';
-import { stateText } from '../../runtime/plain-data.ts';
-import { counted, formatNumber, innerFrames, shortened } from '../../util/format.ts';
+import { utcText, wallMs } from '../../core/host/clock.ts';
+import { stateText } from '../../core/runtime/plain-data.ts';
+import { counted, formatNumber, innerFrames, shortened } from '../../core/util/format.ts';
 
 /** What `actorum actors` prints for people. */
 

@@ -1,20 +1,6 @@
 import { once } from 'node:events';
 import { fromJson } from '../../../machines/json.ts';
 import { REPAIR_NAMES, REPAIRS, STATUSES } from '../../../machines/server/actor-requests.ts';
-import {
-  actionOf,
-  choice,
-  command,
-  flagOf,
-  type Given,
-  helpList,
-  integer,
-  number,
-  parse,
-  tlsCaOption,
-  tokenFileOption,
-} from '../../cli/command.ts';
-import { ProgressLine, warnAs } from '../../cli/terminal.ts';
 import type { ActorState, ClusterActor } from '../../client/actor.ts';
 import type { ActorFilter } from '../../client/actor-list.ts';
 import { Cluster } from '../../client/cluster.ts';
@@ -30,12 +16,26 @@ import {
   type FilterName,
   pickFilters,
 } from '../../client/wire/actor-lists.ts';
-import { type HttpAddress, readHttpAddress } from '../../host/http-address.ts';
-import { fetchTrusting, requestJson } from '../../host/request-json.ts';
-import { stateText } from '../../runtime/plain-data.ts';
-import { formatNumber, shortened } from '../../util/format.ts';
-import { UsageError } from '../../util/usage.ts';
-import { isFields } from '../../wire/values.ts';
+import { type HttpAddress, readHttpAddress } from '../../core/host/http-address.ts';
+import { fetchTrusting, requestJson } from '../../core/host/request-json.ts';
+import { stateText } from '../../core/runtime/plain-data.ts';
+import { formatNumber, shortened } from '../../core/util/format.ts';
+import { UsageError } from '../../core/util/usage.ts';
+import { isFields } from '../../core/wire/values.ts';
+import {
+  actionOf,
+  choice,
+  command,
+  flagOf,
+  type Given,
+  helpList,
+  integer,
+  number,
+  parse,
+  tlsCaOption,
+  tokenFileOption,
+} from '../../tools/cli/command.ts';
+import { ProgressLine, warnAs } from '../../tools/cli/terminal.ts';
 import { DEFAULTS } from '../options.ts';
 import { DURATIONS, durationOf } from '../util/duration.ts';
 import * as texts from './actor-texts.ts';

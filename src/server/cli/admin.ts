@@ -1,17 +1,5 @@
-import {
-  actionOf,
-  command,
-  flagOf,
-  type Given,
-  helpList,
-  parse,
-  seconds,
-  tlsCaOption,
-  tokenFileOption,
-} from '../../cli/command.ts';
-import { warnAs } from '../../cli/terminal.ts';
-import { readHttpAddress } from '../../host/http-address.ts';
-import { requestJson } from '../../host/request-json.ts';
+import { readHttpAddress } from '../../core/host/http-address.ts';
+import { requestJson } from '../../core/host/request-json.ts';
 import {
   AdminError,
   type AdminTransport,
@@ -22,10 +10,22 @@ import {
   type Members,
   type MembershipChange,
   transferLeadership,
-} from '../../replica/membership-changes.ts';
-import { formatBytes } from '../../util/format.ts';
-import { isUsageError, UsageError } from '../../util/usage.ts';
-import { isFields } from '../../wire/values.ts';
+} from '../../core/replica/membership-changes.ts';
+import { formatBytes } from '../../core/util/format.ts';
+import { isUsageError, UsageError } from '../../core/util/usage.ts';
+import { isFields } from '../../core/wire/values.ts';
+import {
+  actionOf,
+  command,
+  flagOf,
+  type Given,
+  helpList,
+  parse,
+  seconds,
+  tlsCaOption,
+  tokenFileOption,
+} from '../../tools/cli/command.ts';
+import { warnAs } from '../../tools/cli/terminal.ts';
 import { httpTransport, identifyStore } from '../stores/raft/admin-transport.ts';
 import type { RecoverOptions } from './recover.ts';
 

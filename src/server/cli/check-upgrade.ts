@@ -1,9 +1,9 @@
-import { ProgressLine } from '../../cli/terminal.ts';
 import { ActorList, type ListedActor } from '../../client/actor-list.ts';
 import type { ClientConnection } from '../../client/connection.ts';
 import { pagesOf } from '../../client/reads.ts';
-import { wallMs } from '../../host/clock.ts';
-import { counted, formatNumber } from '../../util/format.ts';
+import { wallMs } from '../../core/host/clock.ts';
+import { counted, formatNumber } from '../../core/util/format.ts';
+import { ProgressLine } from '../../tools/cli/terminal.ts';
 import type { Sandbox } from '../actors/executor/ports.ts';
 import { openSandbox } from '../actors/executor/sandbox.ts';
 import { ActorTypes } from '../actors/model/actor-types.ts';

@@ -1,9 +1,9 @@
 import { type ChildProcess, fork } from 'node:child_process';
 import { once } from 'node:events';
-import { sleep } from '../../host/clock.ts';
-import { requestJson } from '../../host/request-json.ts';
-import { isToken } from '../../host/token.ts';
-import { isUsageError } from '../../util/usage.ts';
+import { sleep } from '../../core/host/clock.ts';
+import { requestJson } from '../../core/host/request-json.ts';
+import { isToken } from '../../core/host/token.ts';
+import { isUsageError } from '../../core/util/usage.ts';
 import { UNLIMITED } from '../http/authorization.ts';
 import type { HostAndPort } from '../transport/sockets.ts';
 import { serveCommand } from './serve.ts';

@@ -15,12 +15,12 @@ import {
   switchMap,
 } from 'rxjs';
 import { ERROR } from '../../../machines/error-codes.ts';
-import { command, flagOf, parse, repeated } from '../../cli/command.ts';
-import { untilInterrupted } from '../../cli/terminal.ts';
-import { monotonicMs } from '../../host/clock.ts';
-import { newToken } from '../../host/token.ts';
-import { formatMs, shortened } from '../../util/format.ts';
-import { UsageError } from '../../util/usage.ts';
+import { monotonicMs } from '../../core/host/clock.ts';
+import { newToken } from '../../core/host/token.ts';
+import { formatMs, shortened } from '../../core/util/format.ts';
+import { UsageError } from '../../core/util/usage.ts';
+import { command, flagOf, parse, repeated } from '../../tools/cli/command.ts';
+import { untilInterrupted } from '../../tools/cli/terminal.ts';
 import { DEFAULTS } from '../options.ts';
 import { formatHostAndPort, type HostAndPort } from '../transport/sockets.ts';
 import { CHILD, type DevCode, type DevLoadResult, DevNode, runDevNode } from './dev-node.ts';

@@ -3,16 +3,16 @@ import type { Entry } from '../../../machines/raft/events.ts';
 import { isQuorum, membershipOf } from '../../../machines/raft/membership.ts';
 import type { Membership } from '../../../machines/raft/types.ts';
 import type { Workload } from '../../../machines/workloads.ts';
-import { inspectDirectory } from '../../cli/inspect-data.ts';
-import { wallMs } from '../../host/clock.ts';
-import { freshSeed } from '../../host/entropy.ts';
-import { hashMembers, withRandomPart } from '../../replica/cluster-identity.ts';
-import { directoryStorage } from '../../replica/open-disk.ts';
-import type { OpenedDisk } from '../../replica/replica.ts';
-import { isStorageError } from '../../storage/storage-error.ts';
-import type { Superblock } from '../../storage/superblock.ts';
-import { commandLine } from '../../util/shell.ts';
-import { inWords, UsageError } from '../../util/usage.ts';
+import { wallMs } from '../../core/host/clock.ts';
+import { freshSeed } from '../../core/host/entropy.ts';
+import { hashMembers, withRandomPart } from '../../core/replica/cluster-identity.ts';
+import { directoryStorage } from '../../core/replica/open-disk.ts';
+import type { OpenedDisk } from '../../core/replica/replica.ts';
+import { isStorageError } from '../../core/storage/storage-error.ts';
+import type { Superblock } from '../../core/storage/superblock.ts';
+import { commandLine } from '../../core/util/shell.ts';
+import { inWords, UsageError } from '../../core/util/usage.ts';
+import { inspectDirectory } from '../../tools/cli/inspect-data.ts';
 import { planRecovery } from '../stores/raft/state/recovery-plan.ts';
 
 /**

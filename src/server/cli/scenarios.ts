@@ -1,6 +1,6 @@
-import type { Exports } from '../../host/load-module.ts';
-import type { Model } from '../../testing/model-check/model.ts';
-import type { createRun } from '../../testing/simulator/task.ts';
+import type { Exports } from '../../core/host/load-module.ts';
+import type { Model } from '../../tools/model-check/model.ts';
+import type { createRun } from '../../tools/simulator/task.ts';
 import { guessNote, loadScenario, scenarioIn } from '../testing/scenario/load.ts';
 import { modelOf } from '../testing/scenario/model.ts';
 import { requestsOf } from '../testing/scenario/world.ts';

@@ -1,12 +1,12 @@
 import { readFileSync } from 'node:fs';
 import { MODES } from '../../../machines/conflict-store/operations.ts';
 import { fromJson } from '../../../machines/json.ts';
-import { choice, command, flagOf, number, parse, RARE, repeated } from '../../cli/command.ts';
-import { tuneHeap } from '../../host/heap.ts';
-import { onLauncherExit } from '../../host/launcher.ts';
-import { createLogger, LOG_FORMATS, LOG_LEVELS, type Logger } from '../../host/log.ts';
-import { describeFileError, formatFileOption } from '../../host/secret-files.ts';
-import { UsageError } from '../../util/usage.ts';
+import { tuneHeap } from '../../core/host/heap.ts';
+import { onLauncherExit } from '../../core/host/launcher.ts';
+import { createLogger, LOG_FORMATS, LOG_LEVELS, type Logger } from '../../core/host/log.ts';
+import { describeFileError, formatFileOption } from '../../core/host/secret-files.ts';
+import { UsageError } from '../../core/util/usage.ts';
+import { choice, command, flagOf, number, parse, RARE, repeated } from '../../tools/cli/command.ts';
 import { ActorTypes } from '../actors/model/actor-types.ts';
 import { type Debuggable, runInChildProcess, runInProcess } from '../executor/user-code.ts';
 import type { Hook } from '../http/authorization.ts';

@@ -1,7 +1,7 @@
 import { useState } from 'preact/hooks';
-import { Drawing, Zoom } from '../../ui/inspect/page/chart.tsx';
-import { Fields } from '../../ui/inspect/page/context.tsx';
-import { useKeys } from '../../ui/inspect/page/playback-buttons.tsx';
+import { Drawing, Zoom } from '../../tools/ui/inspect/page/chart.tsx';
+import { Fields } from '../../tools/ui/inspect/page/context.tsx';
+import { useKeys } from '../../tools/ui/inspect/page/playback-buttons.tsx';
 import { actorPathOf, change, type Refused, RICH, request, useAction, usePolled } from './api.ts';
 import { ageText, localTimeText } from './clock.ts';
 import { Create, Replace, Send } from './forms.tsx';

@@ -3,8 +3,8 @@ import { BehaviorSubject, EMPTY, fromEvent, merge, repeat, Subject, startWith, s
 import type { Json } from '../../../machines/json.ts';
 import { fromJson } from '../../../machines/json.ts';
 import { RICH_JSON } from '../../client/wire/rich-json.ts';
-import { abortable } from '../../util/abort.ts';
-import { messageOf } from '../../util/format.ts';
+import { abortable } from '../../core/util/abort.ts';
+import { messageOf } from '../../core/util/format.ts';
 import { setClock } from './clock.ts';
 import { extractTypeTags } from './kinds.ts';
 import { encoded } from './places.ts';

@@ -1,4 +1,4 @@
-import { activeIds } from '../../trace/world.ts';
+import { activeIds } from '../../core/trace/world.ts';
 import type { StateGroup } from './responses.ts';
 
 /** The actors of a state, with those of the states inside it. */

@@ -1,7 +1,7 @@
 import type { ComponentChildren } from 'preact';
 import { useState } from 'preact/hooks';
 import { fromJson } from '../../../machines/json.ts';
-import { messageOf } from '../../util/format.ts';
+import { messageOf } from '../../core/util/format.ts';
 import { change, useAction } from './api.ts';
 import { isSameText } from './history.ts';
 import { Problem, Sheet } from './parts.tsx';

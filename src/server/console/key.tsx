@@ -1,8 +1,8 @@
 import { useState } from 'preact/hooks';
-import { Drawing, Zoom } from '../../ui/inspect/page/chart.tsx';
-import { drawingOf } from '../../ui/inspect/page/charts.ts';
-import { tint } from '../../ui/inspect/page/labels.ts';
-import { counted, formatNumber, truncated } from '../../util/format.ts';
+import { counted, formatNumber, truncated } from '../../core/util/format.ts';
+import { Drawing, Zoom } from '../../tools/ui/inspect/page/chart.tsx';
+import { drawingOf } from '../../tools/ui/inspect/page/charts.ts';
+import { tint } from '../../tools/ui/inspect/page/labels.ts';
 import { changeKey, useAction, useResponse } from './api.ts';
 import { localTimeText, spanText } from './clock.ts';
 import { JsonForm } from './forms.tsx';

@@ -1,8 +1,8 @@
 import { useState } from 'preact/hooks';
 import type { Json } from '../../../machines/json.ts';
 import { encodeParameter } from '../../client/reads.ts';
-import { tint } from '../../ui/inspect/page/labels.ts';
-import { counted, truncated } from '../../util/format.ts';
+import { counted, truncated } from '../../core/util/format.ts';
+import { tint } from '../../tools/ui/inspect/page/labels.ts';
 import { useResponse } from './api.ts';
 import { Pages, Problem, Sheet } from './parts.tsx';
 import { encoded, keyLink } from './places.ts';

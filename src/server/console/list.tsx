@@ -1,7 +1,7 @@
 import { useEffect, useRef, useState } from 'preact/hooks';
 import type { BulkResult, ListItem } from '../../client/wire/actor-lists.ts';
-import type { StateValue } from '../../trace/format.ts';
-import { counted } from '../../util/format.ts';
+import type { StateValue } from '../../core/trace/format.ts';
+import { counted } from '../../core/util/format.ts';
 import { durationOf } from '../util/duration.ts';
 import { change, useAction, useResponse } from './api.ts';
 import { ageText, spanText } from './clock.ts';

@@ -1,7 +1,7 @@
 import { Fragment, render } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
-import { drawDefinition } from '../../ui/inspect/page/draw.ts';
-import { counted, formatNumber } from '../../util/format.ts';
+import { counted, formatNumber } from '../../core/util/format.ts';
+import { drawDefinition } from '../../tools/ui/inspect/page/draw.ts';
 import { ActorScreen } from './actor.tsx';
 import { codeProblem, hasToken, request, setToken, useResponse } from './api.ts';
 import { spanText } from './clock.ts';

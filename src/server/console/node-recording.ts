@@ -1,5 +1,5 @@
-import type { TraceHeader, TraceRecord } from '../../trace/format.ts';
-import { Recording } from '../../ui/inspect/page/recording.ts';
+import type { TraceHeader, TraceRecord } from '../../core/trace/format.ts';
+import { Recording } from '../../tools/ui/inspect/page/recording.ts';
 import { isSameText } from './history.ts';
 import type { RaftMembers } from './responses.ts';
 

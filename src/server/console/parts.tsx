@@ -1,11 +1,11 @@
 import type { ComponentChildren } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
-import type { ChartModel } from '../../runtime/introspection/model.ts';
-import type { StateValue } from '../../trace/format.ts';
-import { drawModel } from '../../ui/charts/draw/index.ts';
-import { overviewOf } from '../../ui/charts/overview.ts';
-import { stateText, tint } from '../../ui/inspect/page/labels.ts';
-import { messageOf } from '../../util/format.ts';
+import type { ChartModel } from '../../core/runtime/introspection/model.ts';
+import type { StateValue } from '../../core/trace/format.ts';
+import { messageOf } from '../../core/util/format.ts';
+import { drawModel } from '../../tools/ui/charts/draw/index.ts';
+import { overviewOf } from '../../tools/ui/charts/overview.ts';
+import { stateText, tint } from '../../tools/ui/inspect/page/labels.ts';
 import { request } from './api.ts';
 import { encoded } from './places.ts';
 import type { Chart } from './responses.ts';

@@ -1,8 +1,8 @@
 import { useLayoutEffect, useRef } from 'preact/hooks';
 import type { Json } from '../../../machines/json.ts';
-import { fullText } from '../../testing/steps/values.ts';
-import { eventTypeText } from '../../ui/inspect/page/labels.ts';
-import { shortened } from '../../util/format.ts';
+import { shortened } from '../../core/util/format.ts';
+import { fullText } from '../../tools/steps/values.ts';
+import { eventTypeText } from '../../tools/ui/inspect/page/labels.ts';
 import { actorPathOf, RICH, request, useAction } from './api.ts';
 import { localTimeText } from './clock.ts';
 import { changesOf, pathText, testOf, type ValueChange } from './history.ts';

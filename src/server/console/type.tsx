@@ -1,9 +1,9 @@
 import type { ComponentChildren } from 'preact';
 import { useEffect, useLayoutEffect, useMemo, useRef, useState } from 'preact/hooks';
-import type { ChartModel } from '../../runtime/introspection/model.ts';
-import { Drawing, Zoom } from '../../ui/inspect/page/chart.tsx';
-import { tint } from '../../ui/inspect/page/labels.ts';
-import { counted, formatNumber } from '../../util/format.ts';
+import type { ChartModel } from '../../core/runtime/introspection/model.ts';
+import { counted, formatNumber } from '../../core/util/format.ts';
+import { Drawing, Zoom } from '../../tools/ui/inspect/page/chart.tsx';
+import { tint } from '../../tools/ui/inspect/page/labels.ts';
 import { useResponse } from './api.ts';
 import { ageText, nowMs, spanText } from './clock.ts';
 import { type Count, countsOf, NO_ACTORS } from './counts.ts';

@@ -1,8 +1,8 @@
 import { useState } from 'preact/hooks';
 import type { Json } from '../../../machines/json.ts';
-import { Fields } from '../../ui/inspect/page/context.tsx';
-import { eventTypeText } from '../../ui/inspect/page/labels.ts';
-import { counted } from '../../util/format.ts';
+import { counted } from '../../core/util/format.ts';
+import { Fields } from '../../tools/ui/inspect/page/context.tsx';
+import { eventTypeText } from '../../tools/ui/inspect/page/labels.ts';
 import { change, useAction } from './api.ts';
 import { ageText, localTimeText, nowMs, spanText } from './clock.ts';
 import { fieldsOf } from './history.ts';

@@ -9,9 +9,9 @@ import {
 } from '@bufbuild/protobuf';
 import { status } from '@grpc/grpc-js';
 import { interval, takeUntil } from 'rxjs';
-import { monotonicMs } from '../../host/clock.ts';
-import type { Logger } from '../../host/log.ts';
-import type { Sliced } from '../../util/sliced.ts';
+import { monotonicMs } from '../../core/host/clock.ts';
+import type { Logger } from '../../core/host/log.ts';
+import type { Sliced } from '../../core/util/sliced.ts';
 import { createRateLimit } from '../http/access.ts';
 import type { AuditLog } from '../http/audit-log.ts';
 import type { ByteBudget } from '../http/byte-budget.ts';

@@ -1,10 +1,10 @@
 import { createHash } from 'node:crypto';
 import { ERROR } from '../../../machines/error-codes.ts';
 import { fromJson, type Json } from '../../../machines/json.ts';
-import { yieldToEventLoop } from '../../host/clock.ts';
-import { HEAP_LIMIT_BYTES } from '../../host/heap.ts';
-import { estimateSize } from '../../replica/raft/index.ts';
-import type { Sliced } from '../../util/sliced.ts';
+import { yieldToEventLoop } from '../../core/host/clock.ts';
+import { HEAP_LIMIT_BYTES } from '../../core/host/heap.ts';
+import { estimateSize } from '../../core/replica/raft/index.ts';
+import type { Sliced } from '../../core/util/sliced.ts';
 import { ENVELOPE_BYTES } from '../http/route-helpers.ts';
 import { awaitReadable, readInSlices, unlessRestoring } from '../routes/raft-requests.ts';
 import type { KeyView } from '../stores/raft/keys/key-view.ts';

@@ -8,7 +8,7 @@ import {
   type KeyRange,
   rangeOfKey,
 } from '../../../machines/register/values.ts';
-import { findJsonFault, nestsTooDeep } from '../../wire/values.ts';
+import { findJsonFault, nestsTooDeep } from '../../core/wire/values.ts';
 import { KEY_LIMIT_BYTES } from '../http/headers.ts';
 import {
   type Comparison,

@@ -1,10 +1,10 @@
 import { isAscii } from 'node:buffer';
 import type { Bytes, KeyContent, KeyValue } from '../../../machines/register/values.ts';
-import { estimateSize } from '../../replica/raft/index.ts';
-import { valueSizeOf } from '../../replica/raft/registers/index.ts';
-import { costOf, type Sliced } from '../../util/sliced.ts';
-import { decodeKey, type KeyItem } from '../../wire/key-item.ts';
-import { decodeBytes } from '../../wire/packing.ts';
+import { estimateSize } from '../../core/replica/raft/index.ts';
+import { valueSizeOf } from '../../core/replica/raft/registers/index.ts';
+import { costOf, type Sliced } from '../../core/util/sliced.ts';
+import { decodeKey, type KeyItem } from '../../core/wire/key-item.ts';
+import { decodeBytes } from '../../core/wire/packing.ts';
 import type { KeyChange } from '../stores/raft/keys/history.ts';
 import type { KeyView } from '../stores/raft/keys/key-view.ts';
 import type { UnreadKey } from '../stores/raft/keys/transaction.ts';

@@ -2,9 +2,9 @@ import { once } from 'node:events';
 import { writeSync } from 'node:fs';
 import inspector from 'node:inspector';
 import { fromJson } from '../../../machines/json.ts';
-import { afterThisTurn, monotonicMs, NamedTimers, wallMs } from '../../host/clock.ts';
-import { tuneHeap } from '../../host/heap.ts';
-import { isUsageError } from '../../util/usage.ts';
+import { afterThisTurn, monotonicMs, NamedTimers, wallMs } from '../../core/host/clock.ts';
+import { tuneHeap } from '../../core/host/heap.ts';
+import { isUsageError } from '../../core/util/usage.ts';
 import { readLoadedVersion } from '../actors/executor/code-version.ts';
 import { ExecutorCodec } from '../actors/executor/encoding.ts';
 import {

@@ -1,8 +1,8 @@
 import { dirname, sep } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { afterThisTurn, monotonicMs, NamedTimers, wallMs } from '../../host/clock.ts';
-import { createLogger, type Logger } from '../../host/log.ts';
-import { UsageError } from '../../util/usage.ts';
+import { afterThisTurn, monotonicMs, NamedTimers, wallMs } from '../../core/host/clock.ts';
+import { createLogger, type Logger } from '../../core/host/log.ts';
+import { UsageError } from '../../core/util/usage.ts';
 import type { ExecutorProcess, ProcessListener } from '../actors/executor/child-process.ts';
 import { findChangeOnDisk, findReplacedFile } from '../actors/executor/code-version.ts';
 import { callErrorHook } from '../actors/executor/error-hook.ts';

@@ -10,7 +10,7 @@ import {
   withoutTypes,
 } from '../../../machines/json.ts';
 import { plainText, revive, richText } from '../../client/wire/rich-json.ts';
-import { isFields } from '../../wire/values.ts';
+import { isFields } from '../../core/wire/values.ts';
 import { CLUSTER_META, listEventTypes } from '../actors/model/actor-types.ts';
 import { toRichJson } from '../actors/model/tagged-json.ts';
 import { resolveNodes } from '../actors/model/xstate-internals.ts';

@@ -12,7 +12,7 @@ import { fromJson } from '../../../machines/json.ts';
 import type { Repair } from '../../../machines/server/actor-requests.ts';
 import type { MachineOf, Machines } from '../../client/wire/machine-types.ts';
 import { revive, richText } from '../../client/wire/rich-json.ts';
-import { isFields } from '../../wire/values.ts';
+import { isFields } from '../../core/wire/values.ts';
 import { decodeField, type ValueText } from '../actors/model/bodies.ts';
 import { toRichJson } from '../actors/model/tagged-json.ts';
 import { type Codec, describeError } from '../actors/model/values.ts';

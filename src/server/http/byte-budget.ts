@@ -1,5 +1,5 @@
-import { monotonicMs } from '../../host/clock.ts';
-import { TransientMap } from '../../util/transient-map.ts';
+import { monotonicMs } from '../../core/host/clock.ts';
+import { TransientMap } from '../../core/util/transient-map.ts';
 import type { Limits } from './limits.ts';
 
 /**

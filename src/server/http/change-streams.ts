@@ -14,8 +14,8 @@ import {
   tap,
 } from 'rxjs';
 import type { JsonText } from '../../../machines/json.ts';
-import { unlessCorrupt } from '../../replica/raft/index.ts';
-import { type Timers, timerOf } from '../../runtime/ports.ts';
+import { unlessCorrupt } from '../../core/replica/raft/index.ts';
+import { type Timers, timerOf } from '../../core/runtime/ports.ts';
 import type { ChangeSink } from '../actors/actor-service.ts';
 import { ChangeHistory, type RecordedChange } from '../stores/raft/change-history.ts';
 import type { ServedNode } from '../stores/raft/served-node.ts';

@@ -4,12 +4,12 @@ import { readFile } from 'node:fs/promises';
 import { resolve } from 'node:path';
 import { createSecureContext } from 'node:tls';
 import { exhaustMap, Subject, type Subscription, timer } from 'rxjs';
-import { parseCertificates, parseTime, toTrustAnchors } from '../../host/certificates.ts';
-import { utcText, wallMs } from '../../host/clock.ts';
-import type { Logger } from '../../host/log.ts';
-import { describeFileError, formatFileOption } from '../../host/secret-files.ts';
-import { type ClientToken, parseClientTokens } from '../../host/token.ts';
-import { UsageError } from '../../util/usage.ts';
+import { parseCertificates, parseTime, toTrustAnchors } from '../../core/host/certificates.ts';
+import { utcText, wallMs } from '../../core/host/clock.ts';
+import type { Logger } from '../../core/host/log.ts';
+import { describeFileError, formatFileOption } from '../../core/host/secret-files.ts';
+import { type ClientToken, parseClientTokens } from '../../core/host/token.ts';
+import { UsageError } from '../../core/util/usage.ts';
 import type { Credentials, Tls } from '../transport/sockets.ts';
 import type { Live } from '../util/live.ts';
 

@@ -1,7 +1,7 @@
 import type { IncomingMessage } from 'node:http';
 import type { FastifyInstance, FastifyRequest } from 'fastify';
-import { monotonicMs } from '../../host/clock.ts';
-import { TransientMap } from '../../util/transient-map.ts';
+import { monotonicMs } from '../../core/host/clock.ts';
+import { TransientMap } from '../../core/util/transient-map.ts';
 import { malformed } from '../util/http-error.ts';
 
 /** How a client says how long it waits, and how it learns that the node is still working for it. See decision 0112. */

@@ -2,7 +2,7 @@ import type { IncomingMessage } from 'node:http';
 import type { FastifyRequest } from 'fastify';
 import { escapeKey } from '../../../machines/json.ts';
 import type { Bytes } from '../../../machines/register/values.ts';
-import { isLeaseId } from '../../wire/key-shapes.ts';
+import { isLeaseId } from '../../core/wire/key-shapes.ts';
 import { malformed } from '../util/http-error.ts';
 import { type IdempotencyKey, isPlainKey } from '../wire/operations.ts';
 

@@ -1,7 +1,7 @@
 import * as v from 'valibot';
 import type { Json } from '../../../machines/json.ts';
-import { isTextOfBytes, textToBytes } from '../../wire/key-bytes.ts';
-import { isLeaseId } from '../../wire/key-shapes.ts';
+import { isTextOfBytes, textToBytes } from '../../core/wire/key-bytes.ts';
+import { isLeaseId } from '../../core/wire/key-shapes.ts';
 import { MAX_STEPS, OPERATORS } from '../wire/transactions.ts';
 import { KEY_LIMIT_BYTES } from './headers.ts';
 

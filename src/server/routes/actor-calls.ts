@@ -4,10 +4,10 @@ import { fromJson, type Json, jsonObject, toJson, withoutTypes } from '../../../
 import { type ActorRequest, STATUSES } from '../../../machines/server/actor-requests.ts';
 import type { SentExplanation } from '../../client/snapshots.ts';
 import type { Ticket } from '../../client/window.ts';
-import { monotonicMs } from '../../host/clock.ts';
-import { randomId } from '../../host/entropy.ts';
-import { hash } from '../../util/hash.ts';
-import { isFields } from '../../wire/values.ts';
+import { monotonicMs } from '../../core/host/clock.ts';
+import { randomId } from '../../core/host/entropy.ts';
+import { hash } from '../../core/util/hash.ts';
+import { isFields } from '../../core/wire/values.ts';
 import type { ActorService } from '../actors/actor-service.ts';
 import type { CallResult } from '../actors/executor/protocol.ts';
 import type { Valid } from '../actors/executor/validation.ts';

@@ -1,5 +1,5 @@
 import type { CountGroup } from '../../client/wire/actor-lists.ts';
-import { yieldToEventLoop } from '../../host/clock.ts';
+import { yieldToEventLoop } from '../../core/host/clock.ts';
 import type { ActorFilter, FoundActor, ListOptions, Page } from '../actors/actor-service.ts';
 import type { ActorType } from '../actors/model/actor-types.ts';
 import { type Caller, showListed } from '../http/disclosure.ts';

@@ -1,9 +1,9 @@
 import { pipeline } from 'node:stream/promises';
 import type { FastifyRequest } from 'fastify';
 import { parseJson } from '../../../machines/json.ts';
-import { pause, wallMs, yieldToEventLoop } from '../../host/clock.ts';
-import { chooseUnusedIndex } from '../../replica/raft/index.ts';
-import { isCount, isFields, nestsTooDeep } from '../../wire/values.ts';
+import { pause, wallMs, yieldToEventLoop } from '../../core/host/clock.ts';
+import { chooseUnusedIndex } from '../../core/replica/raft/index.ts';
+import { isCount, isFields, nestsTooDeep } from '../../core/wire/values.ts';
 import { BackupAbortedError, type BackupStore } from '../actors/backup-store.ts';
 import { addResource, type RouteContext } from '../http/route-context.ts';
 import { failure } from '../http/route-helpers.ts';

@@ -9,9 +9,9 @@ import {
   rangeOfPrefix,
   viewOf,
 } from '../../../machines/register/values.ts';
-import { valueSizeOf } from '../../replica/raft/registers/index.ts';
-import { costOf } from '../../util/sliced.ts';
-import { bytesToText, textToBytes } from '../../wire/key-bytes.ts';
+import { valueSizeOf } from '../../core/replica/raft/registers/index.ts';
+import { costOf } from '../../core/util/sliced.ts';
+import { bytesToText, textToBytes } from '../../core/wire/key-bytes.ts';
 import { PAGE_CHARACTERS } from '../actors/actor-service.ts';
 import { parseBody } from '../actors/model/bodies.ts';
 import {

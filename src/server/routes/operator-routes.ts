@@ -1,9 +1,9 @@
 import type { FastifyRequest } from 'fastify';
 import { outcomeFields } from '../../../machines/maelstrom/replies.ts';
 import type { AdminOperation } from '../../../machines/raft/admin.ts';
-import { pause } from '../../host/clock.ts';
-import { ADMIN_OPERATIONS, parseWithSchema } from '../../wire/messages.ts';
-import { isFields } from '../../wire/values.ts';
+import { pause } from '../../core/host/clock.ts';
+import { ADMIN_OPERATIONS, parseWithSchema } from '../../core/wire/messages.ts';
+import { isFields } from '../../core/wire/values.ts';
 import { parseBody } from '../actors/model/bodies.ts';
 import { addResource, type RouteContext } from '../http/route-context.ts';
 import { checkReadiness, findReplay } from '../stores/raft/readiness.ts';

@@ -1,7 +1,7 @@
 import type { FastifyRequest } from 'fastify';
-import { monotonicMs } from '../../host/clock.ts';
-import { READ_REFUSALS } from '../../replica/raft/index.ts';
-import type { Sliced } from '../../util/sliced.ts';
+import { monotonicMs } from '../../core/host/clock.ts';
+import { READ_REFUSALS } from '../../core/replica/raft/index.ts';
+import type { Sliced } from '../../core/util/sliced.ts';
 import type { StoreResponse } from '../actors/actor-service.ts';
 import { findClient, parseDeadline } from '../http/deadlines.ts';
 import { parseIdempotencyHeaders, scopeNumberedKey } from '../http/headers.ts';

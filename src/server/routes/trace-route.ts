@@ -1,8 +1,8 @@
 import { catalogue } from '../../../machines/index.ts';
-import { monotonicMs, wallMs } from '../../host/clock.ts';
-import { packageVersion } from '../../host/package.ts';
-import { TRACE_FORMAT, TRACE_VERSION, type TraceHeader, type TraceRecord } from '../../trace/format.ts';
-import { Tracer } from '../../trace/tracer.ts';
+import { monotonicMs, wallMs } from '../../core/host/clock.ts';
+import { packageVersion } from '../../core/host/package.ts';
+import { TRACE_FORMAT, TRACE_VERSION, type TraceHeader, type TraceRecord } from '../../core/trace/format.ts';
+import { Tracer } from '../../core/trace/tracer.ts';
 import { addResource, type RouteContext } from '../http/route-context.ts';
 import { unavailable } from '../util/http-error.ts';
 

@@ -10,10 +10,10 @@ import {
   rangeOfPrefix,
   viewOf,
 } from '../../../machines/register/values.ts';
-import type { KeyEntry } from '../../replica/raft/registers/index.ts';
-import type { Sliced } from '../../util/sliced.ts';
-import { bytesToText } from '../../wire/key-bytes.ts';
-import { inBrief } from '../../wire/values.ts';
+import type { KeyEntry } from '../../core/replica/raft/registers/index.ts';
+import type { Sliced } from '../../core/util/sliced.ts';
+import { bytesToText } from '../../core/wire/key-bytes.ts';
+import { inBrief } from '../../core/wire/values.ts';
 import { parseBody } from '../actors/model/bodies.ts';
 import type { AuditEntry } from '../http/audit-log.ts';
 import type { Question } from '../http/authorization.ts';

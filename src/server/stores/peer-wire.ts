@@ -1,14 +1,14 @@
 import type { Json } from '../../../machines/json.ts';
 import type { NodeMessage } from '../../../machines/maelstrom/events.ts';
-import type { Line } from '../../host/lines.ts';
-import type { NodeStreams } from '../../replica/replica.ts';
-import { emit } from '../../runtime/chart-actor.ts';
-import type { Tracer } from '../../trace/tracer.ts';
-import { decode, decodeMessage } from '../../wire/codec.ts';
-import { FORMAT } from '../../wire/format.ts';
-import type { Protocol } from '../../wire/messages.ts';
-import { pack, packList, unpack } from '../../wire/packing.ts';
-import { isFields } from '../../wire/values.ts';
+import type { Line } from '../../core/host/lines.ts';
+import type { NodeStreams } from '../../core/replica/replica.ts';
+import { emit } from '../../core/runtime/chart-actor.ts';
+import type { Tracer } from '../../core/trace/tracer.ts';
+import { decode, decodeMessage } from '../../core/wire/codec.ts';
+import { FORMAT } from '../../core/wire/format.ts';
+import type { Protocol } from '../../core/wire/messages.ts';
+import { pack, packList, unpack } from '../../core/wire/packing.ts';
+import { isFields } from '../../core/wire/values.ts';
 import type { PeerTransport } from '../transport/peer-transport.ts';
 
 /**

@@ -1,7 +1,7 @@
 import * as v from 'valibot';
 import { parseJson, toJson } from '../../../machines/json.ts';
-import { monotonicMs, wallMs } from '../../host/clock.ts';
-import type { Line } from '../../host/lines.ts';
+import { monotonicMs, wallMs } from '../../core/host/clock.ts';
+import type { Line } from '../../core/host/lines.ts';
 import { MAX_RECENT_PROGRESS, sizeOfProgress } from '../actors/actor-service.ts';
 import type { EmittedProgress, ProgressEvent } from '../actors/owner/ports.ts';
 import type { PeerTransport } from '../transport/peer-transport.ts';

@@ -1,5 +1,5 @@
-import { monotonicMs } from '../../host/clock.ts';
-import type { Disk } from '../../runtime/ports.ts';
+import { monotonicMs } from '../../core/host/clock.ts';
+import type { Disk } from '../../core/runtime/ports.ts';
 
 /** The same disk. `took` gets the duration of each sync, in milliseconds. */
 export function timed(disk: Disk, took: (ms: number) => void): Disk {

@@ -1,8 +1,8 @@
 import type { Socket } from 'node:net';
 import { parseJson } from '../../../machines/json.ts';
-import { createLineWriter, type LineWriter } from '../../host/line-writer.ts';
-import type { Line } from '../../host/lines.ts';
-import { LINE_LIMIT_BYTES } from '../../wire/receiver.ts';
+import { createLineWriter, type LineWriter } from '../../core/host/line-writer.ts';
+import type { Line } from '../../core/host/lines.ts';
+import { LINE_LIMIT_BYTES } from '../../core/wire/receiver.ts';
 import { describeForeign, FrameReader, toFrame, toWordFrame } from './frames.ts';
 import type { TransportMessage } from './peer-transport.ts';
 

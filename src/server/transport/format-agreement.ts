@@ -1,4 +1,4 @@
-import { type ClusterFormat, describeFormats } from '../../wire/format.ts';
+import { type ClusterFormat, describeFormats } from '../../core/wire/format.ts';
 import type { Handshake } from './handshake.ts';
 
 export type FormatAgreementDependencies = {

@@ -1,4 +1,4 @@
-import { crc32 } from '../../util/hash.ts';
+import { crc32 } from '../../core/util/hash.ts';
 
 /**
  * Everything on a connection between nodes is a frame. TCP's own checksum has 16 bits, and misses damage within a switch

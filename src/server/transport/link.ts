@@ -1,6 +1,6 @@
-import type { NamedTimers } from '../../host/clock.ts';
-import { freshSeed } from '../../host/entropy.ts';
-import type { ClusterFormat } from '../../wire/format.ts';
+import type { NamedTimers } from '../../core/host/clock.ts';
+import { freshSeed } from '../../core/host/entropy.ts';
+import type { ClusterFormat } from '../../core/wire/format.ts';
 import type { Live } from '../util/live.ts';
 import { KEEPALIVE_MS, PeerConnection } from './connection.ts';
 import type { Lane } from './handshake.ts';

@@ -1,8 +1,8 @@
 import type { Socket } from 'node:net';
-import { monotonicMs, NamedTimers, wallMs } from '../../host/clock.ts';
-import { randomId } from '../../host/entropy.ts';
-import { ClusterFormat } from '../../wire/format.ts';
-import { isCount } from '../../wire/values.ts';
+import { monotonicMs, NamedTimers, wallMs } from '../../core/host/clock.ts';
+import { randomId } from '../../core/host/entropy.ts';
+import { ClusterFormat } from '../../core/wire/format.ts';
+import { isCount } from '../../core/wire/values.ts';
 import type { Live } from '../util/live.ts';
 import { AddressBook } from './address-book.ts';
 import { AddressExchange, type ExchangeOptions } from './address-exchange.ts';

@@ -1,8 +1,8 @@
 import * as v from 'valibot';
 import { fromJson, type Json, withoutTypes } from '../../../machines/json.ts';
 import type { Opaque } from '../../../machines/operations.ts';
-import { INDEX, NAME } from '../../wire/field-schemas.ts';
-import { ADMIN_OPERATIONS, type Protocol } from '../../wire/messages.ts';
+import { INDEX, NAME } from '../../core/wire/field-schemas.ts';
+import { ADMIN_OPERATIONS, type Protocol } from '../../core/wire/messages.ts';
 import type { ActorView, ClientOperation, ClientOutcome } from './operations.ts';
 import { servedProtocol } from './served-shapes.ts';
 

@@ -1,5 +1,5 @@
-import { crc32 } from '../../util/hash.ts';
-import { isCount } from '../../wire/values.ts';
+import { crc32 } from '../../core/util/hash.ts';
+import { isCount } from '../../core/wire/values.ts';
 import type { ActorRow, DeltaPiece, RowDelta, TextDelta } from './actor-changes.ts';
 
 /**

@@ -1,6 +1,6 @@
-import { isLeaseId, isWritable } from '../../wire/key-shapes.ts';
-import { REGISTER_OPERATIONS } from '../../wire/register-operations.ts';
-import type { OperationShape } from '../../wire/state-machine-shapes.ts';
+import { isLeaseId, isWritable } from '../../core/wire/key-shapes.ts';
+import { REGISTER_OPERATIONS } from '../../core/wire/register-operations.ts';
+import type { OperationShape } from '../../core/wire/state-machine-shapes.ts';
 import {
   type Fields,
   isCount,
@@ -9,7 +9,7 @@ import {
   isStorable,
   MAX_LEVELS,
   storageFault,
-} from '../../wire/values.ts';
+} from '../../core/wire/values.ts';
 import type { KeyOperation } from './operations.ts';
 import { COUNTERS, OPERATORS } from './transactions.ts';
 

@@ -1,15 +1,15 @@
 import type { AdminOutcome } from '../../../machines/raft/admin.ts';
 import { isRequestType, REQUESTS } from '../../../machines/server/actor-requests.ts';
 import type { Workload } from '../../../machines/workloads.ts';
-import { isLeaseId } from '../../wire/key-shapes.ts';
-import { keyValueProtocol, type Protocol } from '../../wire/messages.ts';
-import { isOutcome } from '../../wire/peer-messages.ts';
-import { REGISTER_SHAPES } from '../../wire/register-operations.ts';
+import { isLeaseId } from '../../core/wire/key-shapes.ts';
+import { keyValueProtocol, type Protocol } from '../../core/wire/messages.ts';
+import { isOutcome } from '../../core/wire/peer-messages.ts';
+import { REGISTER_SHAPES } from '../../core/wire/register-operations.ts';
 import {
   indexOperations,
   type OperationShape,
   type StateMachineShapes,
-} from '../../wire/state-machine-shapes.ts';
+} from '../../core/wire/state-machine-shapes.ts';
 import {
   type Fields,
   isCount,
@@ -18,7 +18,7 @@ import {
   isNullOr,
   isOptionalCount,
   isText,
-} from '../../wire/values.ts';
+} from '../../core/wire/values.ts';
 import { isTextDelta } from './delta.ts';
 import { KEY_OPERATIONS } from './key-operations.ts';
 import { type LoggedOperation, type Outcome, SCRUB, SCRUB_OK, type UnloggedOperation } from './operations.ts';

@@ -1,14 +1,14 @@
 import * as v from 'valibot';
 import { parseJson } from '../../../machines/json.ts';
-import { isKeyItem, isLeaseId, isWritable } from '../../wire/key-shapes.ts';
+import { isKeyItem, isLeaseId, isWritable } from '../../core/wire/key-shapes.ts';
 import {
   type ItemValidator,
   isIndexedValue,
   REGISTER_ITEMS,
   shapeOf,
   shapesOfPages,
-} from '../../wire/state-items.ts';
-import { isCount, isFields, isListOf, isStorable } from '../../wire/values.ts';
+} from '../../core/wire/state-items.ts';
+import { isCount, isFields, isListOf, isStorable } from '../../core/wire/values.ts';
 import { isTextDelta } from './delta.ts';
 import type { RestoreOperation } from './operations.ts';
 

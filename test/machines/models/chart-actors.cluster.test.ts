@@ -5,11 +5,11 @@ import { maelstromIoMachine } from '../../../machines/maelstrom/maelstrom-io.mac
 import type { RestoredState } from '../../../machines/raft/context.ts';
 import { raftMachine } from '../../../machines/raft/raft.machine.ts';
 import { requestMachine } from '../../../machines/requests/request.machine.ts';
-import type { ActorStep } from '../../../src/runtime/chart-actor.ts';
-import type { ChartStep } from '../../../src/runtime/step.ts';
-import { driverOf, type ObservedStep, type Reference } from '../../../src/testing/paths/index.ts';
-import type { NetworkBody } from '../../../src/testing/simulator/trace.ts';
-import { ScriptedCluster } from '../../maelstrom/golden/cluster.ts';
+import type { ActorStep } from '../../../src/core/runtime/chart-actor.ts';
+import type { ChartStep } from '../../../src/core/runtime/step.ts';
+import { driverOf, type ObservedStep, type Reference } from '../../../src/tools/paths/index.ts';
+import type { NetworkBody } from '../../../src/tools/simulator/trace.ts';
+import { ScriptedCluster } from '../../core/maelstrom/golden/cluster.ts';
 import { MORE, SOAK } from '../../support/more.ts';
 import { maelstromIoReference } from './maelstrom-io.model.ts';
 import { partOf } from './raft.parts.ts';

@@ -5,7 +5,7 @@ import {
   durableActorMachine,
   type Resting,
 } from '../../../machines/server/durable-actor.machine.ts';
-import type { Model, Reference } from '../../../src/testing/paths/index.ts';
+import type { Model, Reference } from '../../../src/tools/paths/index.ts';
 import { chartTests } from './subject.ts';
 
 type Machine = typeof durableActorMachine;

@@ -8,7 +8,7 @@ import {
 } from '../../../machines/gossip/gossip.machine.ts';
 import type { Findings } from '../../../machines/gossip/messages.ts';
 import { fraction, nextRandom } from '../../../machines/random.ts';
-import type { Model, Reference } from '../../../src/testing/paths/index.ts';
+import type { Model, Reference } from '../../../src/tools/paths/index.ts';
 import { chartTests } from './subject.ts';
 
 type Machine = typeof gossipMachine;
@@ -212,6 +212,6 @@ export const gossipTests = chartTests<Machine>({
   reference,
   harmless: {
     'waiting entry: without setStartTimer':
-      'a reference checks only the steps after the start, and test/replica/gossip/gossip.property.test.ts notices this mutant',
+      'a reference checks only the steps after the start, and test/core/replica/gossip/gossip.property.test.ts notices this mutant',
   },
 });

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { type LeaseEvent, leaseMachine } from '../../../machines/server/lease.machine.ts';
-import type { Model, Reference } from '../../../src/testing/paths/index.ts';
+import type { Model, Reference } from '../../../src/tools/paths/index.ts';
 import { chartTests } from './subject.ts';
 
 type Machine = typeof leaseMachine;

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { lwwRegisterMachine } from '../../../machines/register/lww.machine.ts';
 import type { LwwEntry } from '../../../machines/register/lww-entry.ts';
-import type { Model, Reference } from '../../../src/testing/paths/index.ts';
+import type { Model, Reference } from '../../../src/tools/paths/index.ts';
 import { chartTests } from './subject.ts';
 
 type Machine = typeof lwwRegisterMachine;

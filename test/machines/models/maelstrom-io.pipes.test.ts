@@ -3,7 +3,7 @@ import { describe, expect, it } from 'vitest';
 import type { ClientRequest, MaelstromEffect, MaelstromEvent } from '../../../machines/maelstrom/events.ts';
 import { maelstromIoMachine } from '../../../machines/maelstrom/maelstrom-io.machine.ts';
 import type { RegisterOperation } from '../../../machines/operations.ts';
-import { driverOf, type Model, type Path, pathsOf, takeWalk } from '../../../src/testing/paths/index.ts';
+import { driverOf, type Model, type Path, pathsOf, takeWalk } from '../../../src/tools/paths/index.ts';
 import { NodeProcess } from '../../end-to-end/node-process.ts';
 import { MORE, SOAK } from '../../support/more.ts';
 import { maelstromIoReference } from './maelstrom-io.model.ts';

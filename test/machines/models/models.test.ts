@@ -1,7 +1,7 @@
 import { readdirSync, readFileSync } from 'node:fs';
 import { afterAll, describe, expect, it } from 'vitest';
 import { catalogue } from '../../../machines/index.ts';
-import { coverageTable, type Row } from '../../../src/testing/paths/index.ts';
+import { coverageTable, type Row } from '../../../src/tools/paths/index.ts';
 import { MORE, SOAK } from '../../support/more.ts';
 import { MODELS, WITHOUT_MODEL } from './index.ts';
 import { idleReasons, mutantsTable, verdicts } from './mutants.ts';

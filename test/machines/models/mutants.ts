@@ -1,4 +1,4 @@
-import { MUTANT_KINDS } from '../../../src/testing/paths/index.ts';
+import { MUTANT_KINDS } from '../../../src/tools/paths/index.ts';
 import type { ChartTests, Verdict } from './subject.ts';
 
 /** A verdict on a mutant, compared with the list of known exceptions. */

@@ -4,7 +4,7 @@ import {
   type OwnershipEvent,
   ownershipMachine,
 } from '../../../machines/server/ownership.machine.ts';
-import type { Model, Reference } from '../../../src/testing/paths/index.ts';
+import type { Model, Reference } from '../../../src/tools/paths/index.ts';
 import { chartTests } from './subject.ts';
 
 type Machine = typeof ownershipMachine;

@@ -1,5 +1,5 @@
 import type { AnyStateMachine } from 'xstate';
-import type { Path } from '../../../src/testing/paths/index.ts';
+import type { Path } from '../../../src/tools/paths/index.ts';
 
 /** The paths and all their beginnings, each once. A beginning has at least one event, unless its path has none. */
 export function listPrefixes<M extends AnyStateMachine>(paths: readonly Path<M>[]): Path<M>[] {

@@ -2,7 +2,7 @@ import type { EventFromLogic, SnapshotFrom } from 'xstate';
 import type { RaftInput } from '../../../machines/raft/context.ts';
 import type { Entry } from '../../../machines/raft/events.ts';
 import type { raftMachine } from '../../../machines/raft/raft.machine.ts';
-import type { Model } from '../../../src/testing/paths/index.ts';
+import type { Model } from '../../../src/tools/paths/index.ts';
 import { restored } from '../../support/raft-chart.ts';
 import { type Bounds, raftDomain } from './raft.domain.ts';
 import { isDefended, isHeard } from './raft.parts.ts';

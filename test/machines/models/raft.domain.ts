@@ -10,7 +10,7 @@ import type {
 import { lastIndex, lastTerm, termAt } from '../../../machines/raft/log.ts';
 import { raftMachine } from '../../../machines/raft/raft.machine.ts';
 import type { Membership } from '../../../machines/raft/types.ts';
-import type { Model } from '../../../src/testing/paths/index.ts';
+import type { Model } from '../../../src/tools/paths/index.ts';
 
 /** The limits of the model of a raft node. */
 export type Bounds = {

@@ -3,7 +3,7 @@ import type { RaftInput } from '../../../machines/raft/context.ts';
 import type { AppendRequest, Entry, SnapshotRequest } from '../../../machines/raft/events.ts';
 import { raftMachine } from '../../../machines/raft/raft.machine.ts';
 import type { Membership } from '../../../machines/raft/types.ts';
-import type { Model } from '../../../src/testing/paths/index.ts';
+import type { Model } from '../../../src/tools/paths/index.ts';
 import { SOAK } from '../../support/more.ts';
 import { restored } from '../../support/raft-chart.ts';
 import { abandoning, changing, compacting, sending, sendingInTransfer, skipping } from './raft.compacted.ts';

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import type { RaftInput } from '../../../machines/raft/context.ts';
 import type { RaftEffect, TimerName } from '../../../machines/raft/events.ts';
 import type { raftMachine } from '../../../machines/raft/raft.machine.ts';
-import type { Reference } from '../../../src/testing/paths/index.ts';
+import type { Reference } from '../../../src/tools/paths/index.ts';
 import { takingCheckpoints } from './raft.checkpoints.ts';
 import { ReferenceDisk } from './raft.disk.ts';
 import { entriesBetween, isGranted, type Part, partAfter, partOf, votes } from './raft.parts.ts';

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import type { RaftContext } from '../../../machines/raft/context.ts';
 import type { Entry, QueuedRead, RaftEffect, RaftEvent } from '../../../machines/raft/events.ts';
 import type { raftMachine } from '../../../machines/raft/raft.machine.ts';
-import type { ObservedStep } from '../../../src/testing/paths/index.ts';
+import type { ObservedStep } from '../../../src/tools/paths/index.ts';
 import {
   answersOperators,
   isHandedOver,

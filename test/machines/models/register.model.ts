@@ -3,7 +3,7 @@ import { isDeepStrictEqual } from 'node:util';
 import type { Json } from '../../../machines/json.ts';
 import type { RegisterEffect, RegisterEvent } from '../../../machines/register/linear.machine.ts';
 import { linearRegisterMachine } from '../../../machines/register/linear.machine.ts';
-import type { Model, Reference } from '../../../src/testing/paths/index.ts';
+import type { Model, Reference } from '../../../src/tools/paths/index.ts';
 import { chartTests } from './subject.ts';
 
 type Machine = typeof linearRegisterMachine;

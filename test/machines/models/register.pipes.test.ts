@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { linearRegisterMachine, type RegisterEvent } from '../../../machines/register/linear.machine.ts';
-import { driverOf, pathsOf } from '../../../src/testing/paths/index.ts';
+import { driverOf, pathsOf } from '../../../src/tools/paths/index.ts';
 import { NodeProcess } from '../../end-to-end/node-process.ts';
 import { registerModel } from './register.model.ts';
 

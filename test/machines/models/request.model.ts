@@ -4,7 +4,7 @@ import type { LeaderOutcome } from '../../../machines/raft/events.ts';
 import type { RequestInput } from '../../../machines/requests/context.ts';
 import type { RequestEffect, Submission } from '../../../machines/requests/events.ts';
 import { requestMachine } from '../../../machines/requests/request.machine.ts';
-import type { Model, Reference } from '../../../src/testing/paths/index.ts';
+import type { Model, Reference } from '../../../src/tools/paths/index.ts';
 import { chartTests } from './subject.ts';
 
 type Machine = typeof requestMachine;

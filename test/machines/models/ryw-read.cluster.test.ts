@@ -7,10 +7,10 @@ import type {
   RywReadInput,
 } from '../../../machines/session/ryw-read.machine.ts';
 import { rywReadMachine } from '../../../machines/session/ryw-read.machine.ts';
-import type { ActorStep } from '../../../src/runtime/chart-actor.ts';
-import { driverOf, type Model, type Path, pathsOf } from '../../../src/testing/paths/index.ts';
-import type { NetworkBody } from '../../../src/testing/simulator/trace.ts';
-import { ScriptedCluster } from '../../maelstrom/golden/cluster.ts';
+import type { ActorStep } from '../../../src/core/runtime/chart-actor.ts';
+import { driverOf, type Model, type Path, pathsOf } from '../../../src/tools/paths/index.ts';
+import type { NetworkBody } from '../../../src/tools/simulator/trace.ts';
+import { ScriptedCluster } from '../../core/maelstrom/golden/cluster.ts';
 import { listPrefixes } from './prefixes.ts';
 import { RYW_READ_INPUTS, rywReadReference } from './ryw-read.model.ts';
 

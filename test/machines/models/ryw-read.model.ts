@@ -7,7 +7,7 @@ import type {
   RywReadInput,
 } from '../../../machines/session/ryw-read.machine.ts';
 import { rywReadMachine } from '../../../machines/session/ryw-read.machine.ts';
-import type { Model, Reference } from '../../../src/testing/paths/index.ts';
+import type { Model, Reference } from '../../../src/tools/paths/index.ts';
 import { chartTests } from './subject.ts';
 
 type Machine = typeof rywReadMachine;

@@ -1,9 +1,9 @@
 import { describe, expect, it } from 'vitest';
 import { sessionMachine } from '../../../machines/session/session.machine.ts';
-import { Sessions } from '../../../src/replica/raft/sessions.ts';
-import { driverOf, type Path, pathsOf } from '../../../src/testing/paths/index.ts';
-import type { NetworkBody } from '../../../src/testing/simulator/trace.ts';
-import { ScriptedCluster } from '../../maelstrom/golden/cluster.ts';
+import { Sessions } from '../../../src/core/replica/raft/sessions.ts';
+import { driverOf, type Path, pathsOf } from '../../../src/tools/paths/index.ts';
+import type { NetworkBody } from '../../../src/tools/simulator/trace.ts';
+import { ScriptedCluster } from '../../core/maelstrom/golden/cluster.ts';
 import { listPrefixes } from './prefixes.ts';
 import { sessionModel } from './session.model.ts';
 

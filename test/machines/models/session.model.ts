@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { sessionMachine } from '../../../machines/session/session.machine.ts';
 import type { SignedEvent } from '../../../machines/session/token.ts';
-import type { Model, Reference } from '../../../src/testing/paths/index.ts';
+import type { Model, Reference } from '../../../src/tools/paths/index.ts';
 import { chartTests } from './subject.ts';
 
 type Machine = typeof sessionMachine;

@@ -3,7 +3,7 @@ import type { VersionVector } from '../../../machines/clocks/version-vector.ts';
 import type { Owner } from '../../../machines/register/owner.ts';
 import { type SiblingsEffect, siblingsRegisterMachine } from '../../../machines/register/siblings.machine.ts';
 import type { Versions } from '../../../machines/register/versions.ts';
-import type { Model, Reference } from '../../../src/testing/paths/index.ts';
+import type { Model, Reference } from '../../../src/tools/paths/index.ts';
 import { chartTests } from './subject.ts';
 
 type Machine = typeof siblingsRegisterMachine;

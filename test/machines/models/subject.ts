@@ -17,7 +17,7 @@ import {
   type Row,
   takePath,
   takeWalk,
-} from '../../../src/testing/paths/index.ts';
+} from '../../../src/tools/paths/index.ts';
 import { SOAK } from '../../support/more.ts';
 
 type Walks<M extends AnyStateMachine> = {

@@ -4,7 +4,7 @@ import {
   type TombstoneEvent,
   tombstoneMachine,
 } from '../../../machines/gossip/tombstone.machine.ts';
-import type { Model, Reference } from '../../../src/testing/paths/index.ts';
+import type { Model, Reference } from '../../../src/tools/paths/index.ts';
 import { chartTests } from './subject.ts';
 
 type Machine = typeof tombstoneMachine;

@@ -4,7 +4,7 @@ import type { ChangeMembersOperation } from '../../../machines/raft/admin.ts';
 import type { TimerName } from '../../../machines/raft/events.ts';
 import { lastIndex, termAt } from '../../../machines/raft/log.ts';
 import { isQuorum } from '../../../machines/raft/membership.ts';
-import { Prng } from '../../../src/util/prng.ts';
+import { Prng } from '../../../src/core/util/prng.ts';
 import { proposal, READ, write } from '../../support/messages.ts';
 import { MORE } from '../../support/more.ts';
 import type { RaftChart } from '../../support/raft-chart.ts';

@@ -3,7 +3,7 @@ import { describe, expect, it } from 'vitest';
 import type { Json } from '../../../machines/json.ts';
 import { lwwRegisterMachine } from '../../../machines/register/lww.machine.ts';
 import { compareEntries, type LwwEntry } from '../../../machines/register/lww-entry.ts';
-import { createStepper } from '../../../src/runtime/step.ts';
+import { createStepper } from '../../../src/core/runtime/step.ts';
 
 const written = (ts: number, value: Json): LwwEntry => ({ ts, deleted: false, value });
 const removed = (ts: number): LwwEntry => ({ ts, deleted: true, value: null });

@@ -4,10 +4,10 @@ import { ERROR } from '../../../machines/error-codes.ts';
 import type { Json } from '../../../machines/json.ts';
 import type { CasOperation } from '../../../machines/operations.ts';
 import type { Entry, Origin } from '../../../machines/raft/events.ts';
-import { nameOfKey } from '../../../src/replica/raft/registers/key-registers.ts';
+import { nameOfKey } from '../../../src/core/replica/raft/registers/key-registers.ts';
+import { VolatileDisk } from '../../../src/core/storage/volatile-disk.ts';
 import type { ExpireKeysOperation, KeyWriteOperation } from '../../../src/server/wire/operations.ts';
-import { VolatileDisk } from '../../../src/storage/volatile-disk.ts';
-import { canonicalJson } from '../../../src/testing/histories/json.ts';
+import { canonicalJson } from '../../../src/tools/histories/json.ts';
 import { createServerState } from '../../server/support/served-state.ts';
 
 // A fixed seed gives the same cases in every run.

@@ -39,28 +39,29 @@ export const CODE_RULES: readonly CodeRule[] = [
     holdsIn: everywhere,
     forbidden:
       /\.\s*(?:transition|getInitialSnapshot|microstep)\s*\(|\b(?:createActor|interpret|initialTransition|getNextSnapshot|getInitialSnapshot|getMicrosteps|getNextTransitions)\b/g,
-    instead: 'only src/runtime/step.ts advances charts',
+    instead: 'only src/core/runtime/step.ts advances charts',
     except: {
-      'src/runtime/step.ts': 'it is the stepper',
+      'src/core/runtime/step.ts': 'it is the stepper',
       'src/client/connection.ts':
         'stock XState runs the session chart, so that pages need not load the stepper',
-      'src/runtime/accelerate/': 'the stepper uses it to step charts',
-      'src/maelstrom/protocol/': 'it runs the protocols of users as real actors',
+      'src/core/runtime/accelerate/': 'the stepper uses it to step charts',
+      'src/core/maelstrom/protocol/': 'it runs the protocols of users as real actors',
       'src/server/actors/model/xstate-internals.ts': 'it runs the machines of users as real actors',
-      'src/runtime/introspection/invocation-kind.ts': 'it steps promises and callbacks, which are no charts',
-      'src/testing/paths/actor-step.ts':
+      'src/core/runtime/introspection/invocation-kind.ts':
+        'it steps promises and callbacks, which are no charts',
+      'src/tools/paths/actor-step.ts':
         'it steps machines that wait for actors and delays, which the stepper would start',
-      'src/testing/paths/step-system.ts': 'it gives these machines a `self` and a parent',
-      'src/testing/paths/replay.ts': 'it compares a path with a real actor',
+      'src/tools/paths/step-system.ts': 'it gives these machines a `self` and a parent',
+      'src/tools/paths/replay.ts': 'it compares a path with a real actor',
     },
   },
   {
-    rule: 'Clocks only in src/host',
+    rule: 'Clocks only in src/core/host',
     holdsIn: inSource,
     forbidden: CLOCKS,
-    instead: 'get the time from a port (src/runtime/ports.ts), so that a simulation can replay it',
+    instead: 'get the time from a port (src/core/runtime/ports.ts), so that a simulation can replay it',
     except: {
-      'src/host/': 'it uses the operating system',
+      'src/core/host/': 'it uses the operating system',
       'src/server/etcd/': 'it sets the idle timeouts of sockets',
       'src/server/routes/backup-routes.ts': 'it sets the idle timeout of a socket',
       'src/server/http/web-fetch.ts': 'it stands in for that socket',
@@ -74,17 +75,17 @@ export const CODE_RULES: readonly CodeRule[] = [
       'src/client/wire/rich-json.ts': 'it sends dates',
       'src/client/platform.ts': 'it has the clock of a library for other programs',
       'src/server/console/clock.ts': 'it has the clock of a page',
-      'src/testing/paths/replay.ts': 'it gives XState a virtual clock',
-      'src/testing/processes/': 'it runs real processes in real time',
+      'src/tools/paths/replay.ts': 'it gives XState a virtual clock',
+      'src/tools/processes/': 'it runs real processes in real time',
     },
   },
   {
-    rule: 'Randomness only in src/host',
+    rule: 'Randomness only in src/core/host',
     holdsIn: inSource,
     forbidden: RANDOMNESS,
     instead: 'draw from a seeded generator (machines/random.ts), so that a seed replays the run',
     except: {
-      'src/host/': 'it uses the operating system',
+      'src/core/host/': 'it uses the operating system',
       'src/client/platform.ts': 'clients in other programs need different names',
     },
   },
@@ -94,10 +95,10 @@ export const CODE_RULES: readonly CodeRule[] = [
     forbidden: /\bprocess\s*\.\s*stdout\b|\bconsole\s*\./g,
     instead: 'return the text, or take a writer: only a command writes to stdout',
     except: {
-      'src/cli/': 'it has the commands',
+      'src/tools/cli/': 'it has the commands',
       'src/server/cli/': 'it has the commands of the server',
       'src/main/sim-worker.ts': 'it silences a worker of a command',
-      'src/maelstrom/protocol/node-actor.ts': "it sends the output of XState's log() to stderr",
+      'src/core/maelstrom/protocol/node-actor.ts': "it sends the output of XState's log() to stderr",
     },
   },
   {
@@ -105,7 +106,7 @@ export const CODE_RULES: readonly CodeRule[] = [
     holdsIn: inSource,
     forbidden: /\b(?:inbox|outlet)\s*\.\s*next\b/g,
     instead:
-      "call `emit` of src/runtime/chart-actor.ts, because RxJS would report the receiver's error too late",
+      "call `emit` of src/core/runtime/chart-actor.ts, because RxJS would report the receiver's error too late",
   },
   {
     rule: 'One JSON parser',
@@ -115,7 +116,7 @@ export const CODE_RULES: readonly CodeRule[] = [
     except: {
       'machines/json.ts': 'it is the parser',
       'src/server/http/openapi.ts': 'it copies schemas with a reviver',
-      'src/testing/histories/': 'the checkers share no code with what they check',
+      'src/tools/histories/': 'the checkers share no code with what they check',
     },
   },
   {
@@ -172,7 +173,7 @@ const KINDS_OF_TESTS = [
   'server/docs',
   'guarantees',
   'server/guarantees',
-  'maelstrom/golden',
+  'core/maelstrom/golden',
 ];
 
 /**

@@ -1,12 +1,13 @@
 import type { IForbiddenRuleType } from 'dependency-cruiser';
 
-const CORE = ['util', 'runtime', 'wire', 'host', 'storage', 'replica', 'trace', 'maelstrom'];
-
 /**
- * The folders of src/: the Maelstrom node, its tools, the server with its client, and the entry points that combine
- * them. Each imports only earlier ones, and machines/.
+ * The parts of src/: the Maelstrom node, its tools, the client, the server, and the entry points that combine them.
+ * Each imports only earlier ones, and machines/.
  */
-const LAYERS = [...CORE, ...['testing', 'lab', 'ui', 'cli'], ...['client', 'server', 'main']];
+const PARTS = ['core', 'tools', 'client', 'server', 'main'];
+
+/** The folders of src/core/, in the same kind of order. */
+const CORE = ['util', 'runtime', 'wire', 'host', 'storage', 'replica', 'trace', 'maelstrom'];
 
 /** The folders of src/server/actors/, in the same kind of order. */
 const ACTORS = ['model', 'step', 'executor', 'owner'];
@@ -27,7 +28,7 @@ const SERVER = [
   'cli',
 ];
 
-/** The folders of src/testing/, in the same kind of order. */
+/** The first folders of src/tools/, in the same kind of order. They test a protocol or a machine. */
 const TESTING = [
   'histories',
   'paths',
@@ -42,35 +43,41 @@ const TESTING = [
   'processes',
 ];
 
-/** The folders of src/ui/, in the same kind of order. */
+/** All folders of src/tools/. */
+const TOOLS = [...TESTING, 'lab', 'ui', 'cli'];
+
+const TESTING_PATH = `^src/tools/(${TESTING.join('|')})/`;
+
+/** The folders of src/tools/ui/, in the same kind of order. */
 const UI = ['charts', 'inspect', 'play'];
 
 /** Code that runs in browsers, in the simulator, or in both. */
 const PORTABLE = [
-  '^src/(util|runtime|wire|client|storage|replica|trace|lab)/',
-  '^src/testing/(histories|paths|faults|workloads|monitor|simulator|report/(draw|page))/',
-  '^src/ui/(charts|play|inspect/page)/',
+  '^src/core/(util|runtime|wire|storage|replica|trace)/',
+  '^src/client/',
+  '^src/tools/(histories|paths|faults|workloads|monitor|simulator|report/(draw|page)|lab)/',
+  '^src/tools/ui/(charts|play|inspect/page)/',
   '^src/server/(util|wire|actors|stores/raft/(keys|state)|console|testing/simulator)/',
 ];
 
 /** Parts of those folders that run only in Node. */
 const NODE_ONLY = [
-  '^src/trace/run-trace\\.ts$',
-  '^src/storage/files/',
-  '^src/replica/(open-disk|volatile-storage)\\.ts$',
+  '^src/core/trace/run-trace\\.ts$',
+  '^src/core/storage/files/',
+  '^src/core/replica/(open-disk|volatile-storage)\\.ts$',
   '^src/server/util/transfer-size\\.ts$',
   '^src/server/actors/step/actor-monitor\\.ts$',
   '^src/server/actors/executor/(child-process|code-version|sandbox|spare|task-board|task-tracker|watchdog)\\.ts$',
 ];
 
 /** The files of commands that test or show something. All others belong to commands for production. */
-const TOOLS =
-  '^src/(server/)?cli/(check\\.|scenarios\\.|server-tools\\.|(inspect|lab|observers|options|play|sim|test|verify|worker-pool)[.-])';
+const TOOL_COMMANDS =
+  '^src/(tools|server)/cli/(check\\.|scenarios\\.|server-tools\\.|(inspect|lab|observers|options|play|sim|test|verify|worker-pool)[.-])';
 /** These files load a tool only when the command line names it. */
-const LOADERS = '^src/(cli/(main|program)|main/actorum)\\.ts$';
+const LOADERS = '^src/(tools/cli/(main|program)|main/actorum)\\.ts$';
 
 /** The client, and the files that it shares with the nodes. */
-const CLIENT = ['^src/client/', '^src/util/(abort|hash)\\.ts$'];
+const CLIENT = ['^src/client/', '^src/core/util/(abort|hash)\\.ts$'];
 
 const packages = (...names: string[]) => `(^|/)node_modules/(${names.join('|')})/`;
 
@@ -100,7 +107,9 @@ function ordered(name: string, parent: string, folders: readonly string[]): IFor
 
 /** The rules for dependency-cruiser. Imports of types count, unless a rule excludes them. */
 export const IMPORT_RULES: readonly IForbiddenRuleType[] = [
-  ...ordered('layers', 'src', LAYERS),
+  ...ordered('layers', 'src', PARTS),
+  ...ordered('core-layers', 'src/core', CORE),
+  ...ordered('tools-layers', 'src/tools', TOOLS),
   {
     name: 'server-on-demand',
     comment: 'load the server with import(), so that the executable and the workers start without it',
@@ -109,8 +118,7 @@ export const IMPORT_RULES: readonly IForbiddenRuleType[] = [
   },
   ...ordered('actors-layers', 'src/server/actors', ACTORS),
   ...ordered('server-layers', 'src/server', SERVER),
-  ...ordered('testing-layers', 'src/testing', TESTING),
-  ...ordered('ui-layers', 'src/ui', UI),
+  ...ordered('ui-layers', 'src/tools/ui', UI),
   {
     name: 'top-files-last',
     comment: 'the files at the top of src/server/ build on these folders, not the reverse',
@@ -127,13 +135,13 @@ export const IMPORT_RULES: readonly IForbiddenRuleType[] = [
     name: 'server-without-tools',
     comment: 'only the commands, the console and the test tools of the server build on the tools of the core',
     from: { path: '^src/(server|client)/', pathNot: '^src/server/(testing|console|cli)/' },
-    to: { path: '^src/(testing|lab|ui|cli|server/(testing|console|cli))/' },
+    to: { path: '^src/(tools|server/(testing|console|cli))/' },
   },
   {
     name: 'stores-without-maelstrom',
-    comment: 'move what a store shares with the Maelstrom node to src/replica/',
+    comment: 'move what a store shares with the Maelstrom node to src/core/replica/',
     from: { path: '^src/server/stores/' },
-    to: { path: '^src/maelstrom/' },
+    to: { path: '^src/core/maelstrom/' },
   },
   {
     name: 'actors-without-client',
@@ -149,15 +157,15 @@ export const IMPORT_RULES: readonly IForbiddenRuleType[] = [
   },
   {
     name: 'no-testing-in-production',
-    comment: 'a command for production loads nothing of src/testing/, not even through other files',
-    from: { path: '^src/(server/)?cli/', pathNot: [TOOLS, LOADERS] },
-    to: { path: '^src/(server/)?testing/', reachable: true },
+    comment: 'a command for production loads no test tool, not even through other files',
+    from: { path: '^src/(tools|server)/cli/', pathNot: [TOOL_COMMANDS, LOADERS] },
+    to: { path: [TESTING_PATH, '^src/server/testing/'], reachable: true },
   },
   {
     name: 'testing-on-demand',
-    comment: 'load src/testing/ with import(), and only for the option that needs it',
+    comment: 'load a test tool with import(), and only for the option that needs it',
     from: { path: LOADERS },
-    to: { path: '^src/testing/', dependencyTypesNot: ['dynamic-import'] },
+    to: { path: TESTING_PATH, dependencyTypesNot: ['dynamic-import'] },
   },
   {
     name: 'etcd-on-demand',
@@ -176,18 +184,21 @@ export const IMPORT_RULES: readonly IForbiddenRuleType[] = [
     comment:
       'durable actors and the PostgreSQL store know nothing of Raft: move shared code to src/server/wire/',
     from: { path: '^src/server/(actors|stores/postgres)/' },
-    to: { path: '^src/(replica/|server/stores/raft/)' },
+    to: { path: '^src/(core/replica/|server/stores/raft/)' },
   },
   {
     name: 'raft-through-index',
-    comment: 'the server reaches a Raft replica only through the index.ts files of src/replica/raft/',
+    comment: 'the server reaches a Raft replica only through the index.ts files of src/core/replica/raft/',
     from: { path: '^src/server/' },
-    to: { path: '^src/replica/(raft/|member\\.ts$)', pathNot: '^src/replica/raft/(registers/)?index\\.ts$' },
+    to: {
+      path: '^src/core/replica/(raft/|member\\.ts$)',
+      pathNot: '^src/core/replica/raft/(registers/)?index\\.ts$',
+    },
   },
   {
     name: 'core-without-server-charts',
     comment: 'only the server runs the charts in machines/server/; the catalogue and the tools may list them',
-    from: { path: ['^machines/', `^src/(${CORE.join('|')})/`], pathNot: '^machines/(server/|index\\.ts$)' },
+    from: { path: ['^machines/', '^src/core/'], pathNot: '^machines/(server/|index\\.ts$)' },
     to: { path: '^machines/(server/|index\\.ts$)' },
   },
   {
@@ -199,8 +210,8 @@ export const IMPORT_RULES: readonly IForbiddenRuleType[] = [
   {
     name: 'independent-checkers',
     comment: 'the checkers of histories share no code with what they check, so one bug cannot hide in both',
-    from: { path: '^src/testing/histories/' },
-    to: { path: '^(src|machines)/', pathNot: '^src/testing/histories/' },
+    from: { path: '^src/tools/histories/' },
+    to: { path: '^(src|machines)/', pathNot: '^src/tools/histories/' },
   },
   {
     name: 'independent-client',
@@ -211,7 +222,7 @@ export const IMPORT_RULES: readonly IForbiddenRuleType[] = [
       pathNot: [
         ...CLIENT,
         '^machines/(json|server/actor-requests|session/(session\\.machine|token))\\.ts$',
-        '^src/util/(class-name|transient-map)\\.ts$',
+        '^src/core/util/(class-name|transient-map)\\.ts$',
         packages('rxjs', 'valibot', 'xstate'),
       ],
     },
@@ -219,21 +230,21 @@ export const IMPORT_RULES: readonly IForbiddenRuleType[] = [
   {
     name: 'independent-accelerator',
     comment: 'the accelerator works with any XState machine, and imports only xstate',
-    from: { path: '^src/runtime/accelerate/' },
-    to: { pathNot: ['^src/runtime/accelerate/', packages('xstate')] },
+    from: { path: '^src/core/runtime/accelerate/' },
+    to: { pathNot: ['^src/core/runtime/accelerate/', packages('xstate')] },
   },
   {
     name: 'runs-no-chart',
     comment: 'this folder may import types and pure functions from machines/, but no chart',
-    from: { path: '^src/(wire|server/wire|storage|testing/(workloads|processes))/' },
+    from: { path: '^src/(core/(wire|storage)|server/wire|tools/(workloads|processes))/' },
     to: { path: '^machines/(index|.*\\.machine)\\.ts$', dependencyTypesNot: ['type-only'] },
   },
   ...[
     { dependencyTypes: ['core' as const] },
     {
-      path: ['^src/(host|server/transport)/', ...NODE_ONLY],
+      path: ['^src/(core/host|server/transport)/', ...NODE_ONLY],
       // It uses only globals that browsers have, too.
-      pathNot: '^src/host/virtual-globals\\.ts$',
+      pathNot: '^src/core/host/virtual-globals\\.ts$',
       dependencyTypesNot: ['type-only' as const],
     },
   ].map((to) => ({
@@ -252,7 +263,7 @@ export const IMPORT_RULES: readonly IForbiddenRuleType[] = [
     name: 'no-test-code',
     comment:
       'the product does not import its tests, scripts, benchmarks or examples, except for the solutions',
-    from: { path: '^src/', pathNot: '^src/maelstrom/solutions\\.ts$' },
+    from: { path: '^src/', pathNot: '^src/core/maelstrom/solutions\\.ts$' },
     to: { path: '^(test|scripts|bench|examples)/' },
   },
 ];

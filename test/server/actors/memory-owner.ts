@@ -1,6 +1,6 @@
 import type { AnyStateMachine } from 'xstate';
 import type { ExecutorEnding } from '../../../machines/server/executor.machine.ts';
-import type { Timers } from '../../../src/runtime/ports.ts';
+import type { Timers } from '../../../src/core/runtime/ports.ts';
 import { Executor, type ExecutorLink, type Launch } from '../../../src/server/actors/executor/executor.ts';
 import { InProcessExecutor, launchInProcess } from '../../../src/server/actors/executor/in-process.ts';
 import { NO_SANDBOX, type RunnerDependencies } from '../../../src/server/actors/executor/ports.ts';
@@ -25,7 +25,7 @@ import type {
   IdempotencyKey,
   Outcome,
 } from '../../../src/server/wire/operations.ts';
-import { Schedule, simulatedTimers } from '../../../src/testing/simulator/schedule.ts';
+import { Schedule, simulatedTimers } from '../../../src/tools/simulator/schedule.ts';
 
 /** A response as HTTP would give it. */
 export type Answer = Partial<ActorView> & {

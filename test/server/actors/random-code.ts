@@ -1,6 +1,6 @@
 import { type TransformOptions, transformSync } from 'esbuild';
 import { type AnyStateMachine, assign, createMachine, emit, fromPromise, setup, spawnChild } from 'xstate';
-import type { Prng } from '../../../src/util/prng.ts';
+import type { Prng } from '../../../src/core/util/prng.ts';
 
 /**
  * Random machines and random edits of them. Each state, `after` and child has a `uid` that no edit changes, so a test

@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, expect, it, onTestFinished, vi } from 'vitest';
 import { assign, createMachine, fromPromise, sendTo } from 'xstate';
-import { chooseUnusedIndex } from '../../../src/replica/raft/restore-status.ts';
+import { chooseUnusedIndex } from '../../../src/core/replica/raft/restore-status.ts';
 import { backupCommand, restoreCommand } from '../../../src/server/cli/backup.ts';
 import { type EmbeddedNode, startNode } from '../../../src/server/index.ts';
 import { formatBackup } from '../../../src/server/routes/backup-file.ts';

@@ -4,9 +4,9 @@ import { join } from 'node:path';
 import { afterEach, beforeEach, expect, it, vi } from 'vitest';
 import type { Entry } from '../../../machines/raft/events.ts';
 import { membershipOf } from '../../../machines/raft/membership.ts';
-import { directoryStorage } from '../../../src/replica/open-disk.ts';
-import type { OpenedDisk } from '../../../src/replica/replica.ts';
-import type { DiskWrite } from '../../../src/runtime/ports.ts';
+import { directoryStorage } from '../../../src/core/replica/open-disk.ts';
+import type { OpenedDisk } from '../../../src/core/replica/replica.ts';
+import type { DiskWrite } from '../../../src/core/runtime/ports.ts';
 import { recoverCluster } from '../../../src/server/cli/recover.ts';
 
 const FIRST_VOTERS = ['n1', 'n2', 'n3'];

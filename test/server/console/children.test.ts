@@ -1,9 +1,9 @@
 import { expect, it, onTestFinished } from 'vitest';
 import { createMachine, sendTo } from 'xstate';
-import { ownNodes } from '../../server/own-nodes.ts';
 import { findBrowser, startBrowser } from '../../support/browser.ts';
 import { SOAK } from '../../support/more.ts';
 import { ignoreStalls } from '../../support/stalls.ts';
+import { ownNodes } from '../own-nodes.ts';
 
 ignoreStalls();
 

@@ -9,8 +9,8 @@ import { changesOf, pathText, testOf } from '../../../src/server/console/history
 import { actorLink, listLink, placeOf } from '../../../src/server/console/places.ts';
 import type { SentStep } from '../../../src/server/console/responses.ts';
 import { replayHistory } from '../../../src/server/testing/scenario/replay-history.ts';
-import { ownNodes } from '../../server/own-nodes.ts';
 import { ignoreStalls } from '../../support/stalls.ts';
+import { ownNodes } from '../own-nodes.ts';
 import { parcelFixture } from './parcel.ts';
 
 ignoreStalls();

@@ -2,9 +2,9 @@ import type { Page } from 'playwright-core';
 import { beforeAll, describe, expect, it } from 'vitest';
 import { connect } from '../../../src/client/index.ts';
 import type { NodeOptions } from '../../../src/server/index.ts';
-import { startConflictNode } from '../../server/conflict-nodes.ts';
 import { findBrowser, startBrowser } from '../../support/browser.ts';
 import { ignoreStalls } from '../../support/stalls.ts';
+import { startConflictNode } from '../conflict-nodes.ts';
 
 ignoreStalls();
 

@@ -1,8 +1,8 @@
 import { expect, it } from 'vitest';
+import type { TraceHeader } from '../../../src/core/trace/format.ts';
 import { NodeRecording } from '../../../src/server/console/node-recording.ts';
-import type { TraceHeader } from '../../../src/trace/format.ts';
-import { latestArrows } from '../../../src/ui/inspect/page/arrows.ts';
-import { headlineOf } from '../../../src/ui/inspect/page/headline.ts';
+import { latestArrows } from '../../../src/tools/ui/inspect/page/arrows.ts';
+import { headlineOf } from '../../../src/tools/ui/inspect/page/headline.ts';
 
 const voters = ['n1', 'n2', 'n3'];
 

@@ -7,9 +7,9 @@ import { join } from 'node:path';
 import type { Page } from 'playwright-core';
 import { beforeAll, describe, expect, it } from 'vitest';
 import { type EmbeddedNode, startNode } from '../../../src/server/index.ts';
-import { STEP_TIMEOUT_MS } from '../../server/in-process.ts';
 import { findBrowser, startBrowser, watch } from '../../support/browser.ts';
 import { ignoreStalls } from '../../support/stalls.ts';
+import { STEP_TIMEOUT_MS } from '../in-process.ts';
 import { parcelFixture } from './parcel.ts';
 
 /** The console of a node with tokens, below a prefix. The tests share one page, and run in this order. */

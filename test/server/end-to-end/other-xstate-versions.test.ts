@@ -2,12 +2,12 @@ import { spawnSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { expect, it } from 'vitest';
 import { createActor, createMachine } from 'xstate-next';
-import { machinesIn } from '../../../src/runtime/introspection/machines.ts';
+import { machinesIn } from '../../../src/core/runtime/introspection/machines.ts';
 import { startNode } from '../../../src/server/index.ts';
 import { scenario } from '../../../src/server/testing/scenario/model.ts';
-import { check } from '../../../src/testing/model-check/check.ts';
-import { pathsOf } from '../../../src/testing/paths/index.ts';
-import { drawChart } from '../../../src/ui/charts/index.ts';
+import { check } from '../../../src/tools/model-check/check.ts';
+import { pathsOf } from '../../../src/tools/paths/index.ts';
+import { drawChart } from '../../../src/tools/ui/charts/index.ts';
 import { soakOnly } from '../../support/more.ts';
 
 const lamp = createMachine({ id: 'lamp', initial: 'off', states: { off: {} } }) as never;

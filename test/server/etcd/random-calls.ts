@@ -1,4 +1,4 @@
-import type { Prng } from '../../../src/util/prng.ts';
+import type { Prng } from '../../../src/core/util/prng.ts';
 
 /** Six keys at most: etcd sorts so few in a stable way. */
 export const KEYS = ['a', 'a\0', 'a/b', 'b', '\xc3\xa9', '\xff\x80'].map((key) => btoa(key));

@@ -1,9 +1,9 @@
 import { create, toBinary } from '@bufbuild/protobuf';
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
+import { runToEnd } from '../../../src/core/util/sliced.ts';
 import { encodeResult, formatContent, formatKey } from '../../../src/server/etcd/responses.ts';
 import { RangeResponseSchema } from '../../../src/server/etcd/rpc_pb.ts';
-import { runToEnd } from '../../../src/util/sliced.ts';
 import { freePorts } from '../../support/ports.ts';
 import { EmbeddedCluster } from '../embedded-cluster.ts';
 

@@ -1,8 +1,8 @@
 import { readFileSync } from 'node:fs';
 import { describe, expect, it } from 'vitest';
+import { decode } from '../../../src/core/wire/codec.ts';
+import { FORMAT, OLDEST_FORMAT } from '../../../src/core/wire/format.ts';
 import { servedProtocol } from '../../../src/server/wire/served-shapes.ts';
-import { decode } from '../../../src/wire/codec.ts';
-import { FORMAT, OLDEST_FORMAT } from '../../../src/wire/format.ts';
 import { listComputedValues } from './computed-values.ts';
 import { listDeclaredFields } from './declared-types.ts';
 import { goldenPath, hashMigrations, listFormats, readManifest } from './golden.ts';

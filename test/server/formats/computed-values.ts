@@ -1,8 +1,9 @@
 import { createMachine } from 'xstate';
 import { toJson } from '../../../machines/json.ts';
-import { DigestTrie, hashItem } from '../../../src/replica/gossip/digest-trie.ts';
-import { hashState } from '../../../src/replica/raft/state-hash.ts';
-import { StateItems } from '../../../src/replica/raft/state-items.ts';
+import { DigestTrie, hashItem } from '../../../src/core/replica/gossip/digest-trie.ts';
+import { hashState } from '../../../src/core/replica/raft/state-hash.ts';
+import { StateItems } from '../../../src/core/replica/raft/state-items.ts';
+import { runToEnd } from '../../../src/core/util/sliced.ts';
 import { describeState } from '../../../src/server/actors/model/declarations.ts';
 import { Codec } from '../../../src/server/actors/model/values.ts';
 import { DerivedKeys } from '../../../src/server/actors/step/keys.ts';
@@ -11,7 +12,6 @@ import { KeyStore } from '../../../src/server/stores/raft/keys/key-store.ts';
 import { ActorTables } from '../../../src/server/stores/raft/state/actor-tables.ts';
 import { HASHED_PREFIXES } from '../../../src/server/stores/raft/state/served-state.ts';
 import type { ActorRow } from '../../../src/server/wire/actor-changes.ts';
-import { runToEnd } from '../../../src/util/sliced.ts';
 
 const ODD_TEXT = 'ä\0\x01/😀\ud800';
 

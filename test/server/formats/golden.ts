@@ -1,9 +1,9 @@
 import { createHash } from 'node:crypto';
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { FORMAT, OLDEST_FORMAT } from '../../../src/core/wire/format.ts';
 import { type NodeOptions, startNode } from '../../../src/server/index.ts';
 import { MIGRATION_TEXTS } from '../../../src/server/stores/postgres/migrations/index.ts';
-import { FORMAT, OLDEST_FORMAT } from '../../../src/wire/format.ts';
 import { askPlainly } from '../plain-request.ts';
 
 /** What the tests of the golden fixtures share with scripts/fixtures.ts, which writes them. */

@@ -1,6 +1,6 @@
 import { parseJson } from '../../../machines/json.ts';
+import { isFields } from '../../../src/core/wire/values.ts';
 import type { ClientOperation } from '../../../src/server/wire/operations.ts';
-import { isFields } from '../../../src/wire/values.ts';
 import { ReplicaCluster } from '../../support/replica-cluster.ts';
 import { RaftCluster } from '../stores/raft/raft-cluster.ts';
 import { createJob } from './machines.ts';

@@ -6,8 +6,8 @@
 import { connect } from 'node:http2';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { createMachine } from 'xstate';
-import { DurableDisk } from '../../../src/storage/durable-disk.ts';
-import { DiskSpace } from '../../../src/storage/files/disk-space.ts';
+import { DurableDisk } from '../../../src/core/storage/durable-disk.ts';
+import { DiskSpace } from '../../../src/core/storage/files/disk-space.ts';
 import { soakOnly } from '../../support/more.ts';
 import { freePorts } from '../../support/ports.ts';
 import { ignoreStalls } from '../../support/stalls.ts';

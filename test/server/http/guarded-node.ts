@@ -2,7 +2,7 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { onTestFinished } from 'vitest';
 import type { AnyStateMachine } from 'xstate';
-import { createLogger } from '../../../src/host/log.ts';
+import { createLogger } from '../../../src/core/host/log.ts';
 import { ActorTypes } from '../../../src/server/actors/model/actor-types.ts';
 import { LIMITS, type Limits } from '../../../src/server/http/limits.ts';
 import { checkOptions, type NodeOptions } from '../../../src/server/options.ts';

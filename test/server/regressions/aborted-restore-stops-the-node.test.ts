@@ -1,11 +1,11 @@
 import { expect, it } from 'vitest';
 import { rangeOfPrefix } from '../../../machines/register/values.ts';
-import { readRestoreStatus } from '../../../src/replica/raft/restore-status.ts';
+import { readRestoreStatus } from '../../../src/core/replica/raft/restore-status.ts';
+import { runToEnd } from '../../../src/core/util/sliced.ts';
 import { KeyStore } from '../../../src/server/stores/raft/keys/key-store.ts';
 import { applyRestore, MAX_ITEMS_PER_ABORT } from '../../../src/server/stores/raft/state/backup.ts';
 import type { RestoreOperation } from '../../../src/server/wire/operations.ts';
 import { transactionOf } from '../../../src/server/wire/transactions.ts';
-import { runToEnd } from '../../../src/util/sliced.ts';
 import { createServerState } from '../support/served-state.ts';
 
 /**

@@ -2,9 +2,9 @@
 
 import { expect, it } from 'vitest';
 import { toJson } from '../../../machines/json.ts';
+import { advance, runToEnd } from '../../../src/core/util/sliced.ts';
 import type { ActorChange, ActorRow } from '../../../src/server/wire/actor-changes.ts';
 import { encodeChange } from '../../../src/server/wire/actor-encoding.ts';
-import { advance, runToEnd } from '../../../src/util/sliced.ts';
 import { createServerState } from '../support/served-state.ts';
 
 const name = 't/a';

@@ -1,10 +1,10 @@
 /**
  * A record that a node could no longer find gave a wrong 404, an incomplete backup, and replicas that differed for good.
- * No node noticed. `test/storage/files/corrupt-directory.test.ts` has the flipped bit that first caused this.
+ * No node noticed. `test/core/storage/files/corrupt-directory.test.ts` has the flipped bit that first caused this.
  */
 import { afterEach, expect, it, vi } from 'vitest';
+import { LmdbEngine } from '../../../src/core/storage/files/lmdb-engine.ts';
 import { Scrubber } from '../../../src/server/stores/raft/scrubber.ts';
-import { LmdbEngine } from '../../../src/storage/files/lmdb-engine.ts';
 import { ignoreStalls } from '../../support/stalls.ts';
 import { EmbeddedCluster } from '../embedded-cluster.ts';
 import { readText, sendPlainly } from '../plain-request.ts';

@@ -3,11 +3,11 @@
 import fc from 'fast-check';
 import { expect, it, vi } from 'vitest';
 import { isInRange, type KeyRange, rangeOfKey, rangeOfPrefix } from '../../../machines/register/values.ts';
-import { StateItems } from '../../../src/replica/raft/state-items.ts';
+import { StateItems } from '../../../src/core/replica/raft/state-items.ts';
+import { runToEnd } from '../../../src/core/util/sliced.ts';
 import { HISTORY_BYTES, type KeyChange } from '../../../src/server/stores/raft/keys/history.ts';
 import { KeyStore } from '../../../src/server/stores/raft/keys/key-store.ts';
 import { transactionOf } from '../../../src/server/wire/transactions.ts';
-import { runToEnd } from '../../../src/util/sliced.ts';
 
 const JOBS = rangeOfPrefix('jobs/');
 const JOB_KEYS = Array.from({ length: 3000 }, (_, i) => `jobs/${i}`);

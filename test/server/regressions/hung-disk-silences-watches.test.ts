@@ -4,7 +4,7 @@
  */
 import { once } from 'node:events';
 import { expect, it, onTestFinished, vi } from 'vitest';
-import { DurableDisk } from '../../../src/storage/durable-disk.ts';
+import { DurableDisk } from '../../../src/core/storage/durable-disk.ts';
 import { freePorts } from '../../support/ports.ts';
 import { ignoreStalls } from '../../support/stalls.ts';
 import { EmbeddedCluster } from '../embedded-cluster.ts';

@@ -2,7 +2,7 @@
 import { context, trace } from '@opentelemetry/api';
 import { NodeTracerProvider } from '@opentelemetry/sdk-trace-node';
 import { expect, it, onTestFinished } from 'vitest';
-import { createLogger } from '../../../src/host/log.ts';
+import { createLogger } from '../../../src/core/host/log.ts';
 import { Database } from '../../../src/server/stores/postgres/database.ts';
 
 it("the SDK records no span for a worker's own statements, but does for their caller", async () => {

@@ -2,7 +2,7 @@ import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import { adminCommand } from '../../../src/server/cli/admin.ts';
-import { ScriptedCluster } from '../../maelstrom/golden/cluster.ts';
+import { ScriptedCluster } from '../../core/maelstrom/golden/cluster.ts';
 import { runCommand } from '../../support/command.ts';
 import { counter } from '../../support/counter.ts';
 import { EmbeddedCluster } from '../embedded-cluster.ts';

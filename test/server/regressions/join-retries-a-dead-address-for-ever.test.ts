@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import type { AdminBody } from '../../../src/replica/membership-changes.ts';
+import type { AdminBody } from '../../../src/core/replica/membership-changes.ts';
 import { joinCluster, NoResponse } from '../../../src/server/stores/raft/joining.ts';
 
 /**

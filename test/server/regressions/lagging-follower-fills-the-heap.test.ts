@@ -5,9 +5,9 @@ import { expect, it, onTestFinished, vi } from 'vitest';
 import { createMachine } from 'xstate';
 import type { RaftContext } from '../../../machines/raft/context.ts';
 import { emptyLog, isEvicted } from '../../../machines/raft/log.ts';
-import { AppliedState } from '../../../src/replica/raft/applied-state.ts';
+import { AppliedState } from '../../../src/core/replica/raft/applied-state.ts';
+import { VolatileDisk } from '../../../src/core/storage/volatile-disk.ts';
 import { LagMeter } from '../../../src/server/stores/raft/catch-up.ts';
-import { VolatileDisk } from '../../../src/storage/volatile-disk.ts';
 import { SOAK } from '../../support/more.ts';
 import { askPlainly } from '../plain-request.ts';
 import { ServedCluster } from '../served-cluster.ts';
@@ -71,7 +71,7 @@ it('a follower whose snapshots are aborted repeatedly counts as too slow', () =>
 
 it('the heap limit excludes the young generation', () => {
   const script =
-    "import('./src/host/heap.ts').then((heap) => console.log(String(heap.HEAP_LIMIT_BYTES / 2 ** 20)))";
+    "import('./src/core/host/heap.ts').then((heap) => console.log(String(heap.HEAP_LIMIT_BYTES / 2 ** 20)))";
   const options = { env: { ...process.env, NODE_OPTIONS: SMALL_HEAP }, encoding: 'utf8' } as const;
   expect(execFileSync(process.execPath, ['--import', 'tsx', '-e', script], options)).toBe('256\n');
 });

@@ -1,9 +1,9 @@
 /** A read with a limit of 1 decoded every value of its range to count the keys, and each list took a single turn. */
 
 import { expect, it, onTestFinished } from 'vitest';
-import { yieldToEventLoop } from '../../../src/host/clock.ts';
-import { ChecksumCodec } from '../../../src/storage/records.ts';
-import { SLICE_BUDGET } from '../../../src/util/sliced.ts';
+import { yieldToEventLoop } from '../../../src/core/host/clock.ts';
+import { ChecksumCodec } from '../../../src/core/storage/records.ts';
+import { SLICE_BUDGET } from '../../../src/core/util/sliced.ts';
 import { SOAK, soakOnly } from '../../support/more.ts';
 import { freePorts } from '../../support/ports.ts';
 import { ignoreStalls } from '../../support/stalls.ts';

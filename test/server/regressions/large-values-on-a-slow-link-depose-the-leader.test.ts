@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
-import type { OpenedDisk } from '../../../src/replica/replica.ts';
-import { volatileStorage } from '../../../src/replica/volatile-storage.ts';
+import type { OpenedDisk } from '../../../src/core/replica/replica.ts';
+import { volatileStorage } from '../../../src/core/replica/volatile-storage.ts';
 import { NetworkNode } from '../../../src/server/stores/raft/network-node.ts';
 import { codeOf } from '../in-process.ts';
 

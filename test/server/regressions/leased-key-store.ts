@@ -1,9 +1,9 @@
 import type { Json } from '../../../machines/json.ts';
 import { rangeOfKey } from '../../../machines/register/values.ts';
-import { StateItems } from '../../../src/replica/raft/state-items.ts';
+import { StateItems } from '../../../src/core/replica/raft/state-items.ts';
+import { runToEnd } from '../../../src/core/util/sliced.ts';
 import { KeyStore } from '../../../src/server/stores/raft/keys/key-store.ts';
 import type { TransactionStep } from '../../../src/server/wire/transactions.ts';
-import { runToEnd } from '../../../src/util/sliced.ts';
 
 /**
  * Creates a store in memory with these keys, and takes a checkpoint.

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { pack } from '../../../src/wire/packing.ts';
+import { pack } from '../../../src/core/wire/packing.ts';
 import { createLeasedKeyStore } from './leased-key-store.ts';
 
 /**

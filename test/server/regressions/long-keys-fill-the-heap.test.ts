@@ -1,8 +1,8 @@
 import { expect, it } from 'vitest';
 import { rangeOfPrefix } from '../../../machines/register/values.ts';
-import { estimateSize, StateItems } from '../../../src/replica/raft/state-items.ts';
+import { estimateSize, StateItems } from '../../../src/core/replica/raft/state-items.ts';
+import { runToEnd } from '../../../src/core/util/sliced.ts';
 import { KeyStore } from '../../../src/server/stores/raft/keys/key-store.ts';
-import { runToEnd } from '../../../src/util/sliced.ts';
 
 /**
  * With keys of 8 KiB, a node needed a heap of about half the size of its data, and loaded as much at each start.

@@ -3,10 +3,10 @@
 import { expect, it } from 'vitest';
 import type { Entry } from '../../../machines/raft/events.ts';
 import { rangeOfPrefix } from '../../../machines/register/values.ts';
-import { AppliedState } from '../../../src/replica/raft/applied-state.ts';
+import { AppliedState } from '../../../src/core/replica/raft/applied-state.ts';
+import { VolatileDisk } from '../../../src/core/storage/volatile-disk.ts';
+import { advance } from '../../../src/core/util/sliced.ts';
 import { HISTORY_BYTES } from '../../../src/server/stores/raft/keys/history.ts';
-import { VolatileDisk } from '../../../src/storage/volatile-disk.ts';
-import { advance } from '../../../src/util/sliced.ts';
 import { createServerState } from '../support/served-state.ts';
 
 /** Applies one slice of writes to the key `a`, beside 1,000 watches. */

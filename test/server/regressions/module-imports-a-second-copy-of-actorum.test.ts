@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import * as xstate from 'xstate';
-import { accelerate } from '../../../src/runtime/accelerate/accelerate.ts';
-import { MODULE_MACHINES, watchMachines } from '../../../src/runtime/introspection/machines.ts';
+import { accelerate } from '../../../src/core/runtime/accelerate/accelerate.ts';
+import { MODULE_MACHINES, watchMachines } from '../../../src/core/runtime/introspection/machines.ts';
 import { ActorTypes } from '../../../src/server/actors/model/actor-types.ts';
 
 /**

@@ -5,7 +5,7 @@ import fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { type AnyStateMachine, assign, createActor, createMachine } from 'xstate';
 import { plainText } from '../../../src/client/wire/rich-json.ts';
-import { hash } from '../../../src/util/hash.ts';
+import { hash } from '../../../src/core/util/hash.ts';
 import { MORE } from '../../support/more.ts';
 import { ignoreStalls } from '../../support/stalls.ts';
 import { ownNodes } from '../own-nodes.ts';

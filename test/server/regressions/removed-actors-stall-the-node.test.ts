@@ -2,12 +2,12 @@
 
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { createMachine } from 'xstate';
+import { advance, runToEnd, SLICE_BUDGET } from '../../../src/core/util/sliced.ts';
 import { Outbox } from '../../../src/server/actors/owner/outbox.ts';
 import { DueTimers } from '../../../src/server/stores/due-timers.ts';
 import { applyRestore } from '../../../src/server/stores/raft/state/backup.ts';
 import { ServedState } from '../../../src/server/stores/raft/state/served-state.ts';
 import { timeField } from '../../../src/server/wire/stored-actors.ts';
-import { advance, runToEnd, SLICE_BUDGET } from '../../../src/util/sliced.ts';
 import { RaftCluster } from '../stores/raft/raft-cluster.ts';
 import { servedStateOf } from '../support/served-state.ts';
 

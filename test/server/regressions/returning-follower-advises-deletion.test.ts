@@ -4,7 +4,7 @@
  */
 
 import { expect, it, onTestFinished, vi } from 'vitest';
-import { DiskSpace } from '../../../src/storage/files/disk-space.ts';
+import { DiskSpace } from '../../../src/core/storage/files/disk-space.ts';
 import { ignoreStalls } from '../../support/stalls.ts';
 import { EmbeddedCluster } from '../embedded-cluster.ts';
 

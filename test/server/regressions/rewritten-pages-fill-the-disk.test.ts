@@ -1,10 +1,10 @@
 import { expect, it } from 'vitest';
 import type { Snapshots } from '../../../machines/raft/context.ts';
-import type { StateChange, Timers } from '../../../src/runtime/ports.ts';
+import type { StateChange, Timers } from '../../../src/core/runtime/ports.ts';
+import type { DiskUse } from '../../../src/core/storage/files/disk-space.ts';
+import { pack } from '../../../src/core/wire/packing.ts';
 import { GrowthGate } from '../../../src/server/stores/raft/growth-gate.ts';
 import { transactionOf } from '../../../src/server/wire/transactions.ts';
-import type { DiskUse } from '../../../src/storage/files/disk-space.ts';
-import { pack } from '../../../src/wire/packing.ts';
 import { createLeasedKeyStore, deleteKey } from './leased-key-store.ts';
 
 /**

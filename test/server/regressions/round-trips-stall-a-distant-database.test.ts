@@ -3,7 +3,7 @@ import { describe, expect, it, onTestFinished } from 'vitest';
 import type { ActorStore } from '../../../src/server/actors/owner/store.ts';
 import { TimerPoller } from '../../../src/server/actors/owner/timers.ts';
 import { inBatches } from '../../../src/server/stores/postgres/reads.ts';
-import { Schedule, simulatedTimers } from '../../../src/testing/simulator/schedule.ts';
+import { Schedule, simulatedTimers } from '../../../src/tools/simulator/schedule.ts';
 import { hasPostgres, newSchema } from '../../support/postgres.ts';
 import { ownNodes } from '../own-nodes.ts';
 import { DatabaseProxy } from '../stores/postgres/proxy.ts';

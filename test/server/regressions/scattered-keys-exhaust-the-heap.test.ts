@@ -1,9 +1,9 @@
 import { expect, it } from 'vitest';
 import { rangeOfPrefix } from '../../../machines/register/values.ts';
-import type { PageItem } from '../../../src/replica/raft/registers/pages.ts';
-import type { StateChange } from '../../../src/runtime/ports.ts';
+import type { PageItem } from '../../../src/core/replica/raft/registers/pages.ts';
+import type { StateChange } from '../../../src/core/runtime/ports.ts';
+import { isBytes } from '../../../src/core/wire/key-bytes.ts';
 import { type TransactionStep, transactionOf } from '../../../src/server/wire/transactions.ts';
-import { isBytes } from '../../../src/wire/key-bytes.ts';
 import { createLeasedKeyStore, deleteKey } from './leased-key-store.ts';
 
 /**

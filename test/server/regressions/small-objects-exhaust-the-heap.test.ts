@@ -2,11 +2,11 @@
 
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { rangeOfPrefix } from '../../../machines/register/values.ts';
-import { StateItems } from '../../../src/replica/raft/state-items.ts';
+import { StateItems } from '../../../src/core/replica/raft/state-items.ts';
+import { runToEnd } from '../../../src/core/util/sliced.ts';
 import { HISTORY_BYTES } from '../../../src/server/stores/raft/keys/history.ts';
 import { KeyStore } from '../../../src/server/stores/raft/keys/key-store.ts';
 import { transactionOf } from '../../../src/server/wire/transactions.ts';
-import { runToEnd } from '../../../src/util/sliced.ts';
 import { SOAK } from '../../support/more.ts';
 import { freePorts } from '../../support/ports.ts';
 import { EtcdClient } from '../etcd/etcd-client.ts';

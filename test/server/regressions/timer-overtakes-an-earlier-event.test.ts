@@ -13,7 +13,7 @@ import {
   SimulatedClock,
   sendTo,
 } from 'xstate';
-import { Prng } from '../../../src/util/prng.ts';
+import { Prng } from '../../../src/core/util/prng.ts';
 import { MORE } from '../../support/more.ts';
 import { MemoryOwner } from '../actors/memory-owner.ts';
 

@@ -3,7 +3,7 @@ import { ERROR } from '../../../machines/error-codes.ts';
 import { LoadShedder } from '../../../src/server/stores/load-shedder.ts';
 import type { ClientOperation } from '../../../src/server/wire/operations.ts';
 import { transactionOf } from '../../../src/server/wire/transactions.ts';
-import { Schedule } from '../../../src/testing/simulator/schedule.ts';
+import { Schedule } from '../../../src/tools/simulator/schedule.ts';
 
 const LIMIT_MS = 5000;
 const STEP_MS = 20;

@@ -1,6 +1,6 @@
 import fc from 'fast-check';
+import { define } from '../../../src/core/util/containers.ts';
 import type { StoredClass } from '../../../src/server/actors/model/values.ts';
-import { define } from '../../../src/util/containers.ts';
 
 /** Random graphs of every type that an actor can store, with shared objects and cycles. */
 

@@ -1,6 +1,6 @@
-import { ReplicatedState } from '../../../src/replica/raft/replicated-state.ts';
+import { ReplicatedState } from '../../../src/core/replica/raft/replicated-state.ts';
 import { ServedState } from '../../../src/server/stores/raft/state/served-state.ts';
-import type { SimulatedHost } from '../../../src/testing/simulator/host.ts';
+import type { SimulatedHost } from '../../../src/tools/simulator/host.ts';
 
 export type ServerState = ReplicatedState<ServedState>;
 

@@ -1,7 +1,7 @@
 import { afterEach, expect, it } from 'vitest';
+import { ClusterFormat } from '../../../src/core/wire/format.ts';
 import { LARGE_BYTES } from '../../../src/server/transport/peer-transport.ts';
 import type { TcpOptions } from '../../../src/server/transport/tcp.ts';
-import { ClusterFormat } from '../../../src/wire/format.ts';
 import { delivers, eventually } from './nodes.ts';
 import { closeAll, open } from './tcp-nodes.ts';
 

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
+import { keyValueProtocol, type Protocol } from '../../../src/core/wire/messages.ts';
+import { peerMessage } from '../../../src/core/wire/peer-messages.ts';
 import { servedProtocol } from '../../../src/server/wire/served-shapes.ts';
-import { keyValueProtocol, type Protocol } from '../../../src/wire/messages.ts';
-import { peerMessage } from '../../../src/wire/peer-messages.ts';
 
 const origin = { node: 'n2', incarnation: 1, floor: 1 };
 const idempotencyKey = { clientId: 'c', number: 0, ackedBelow: 0 };

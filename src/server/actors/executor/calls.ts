@@ -1,6 +1,6 @@
 import { fromJson, type Json } from '../../../../machines/json.ts';
-import { hash } from '../../../util/hash.ts';
-import { isFields } from '../../../wire/values.ts';
+import { hash } from '../../../core/util/hash.ts';
+import { isFields } from '../../../core/wire/values.ts';
 import { hashPayload } from '../../wire/idempotency.ts';
 import type { ActorTypes } from '../model/actor-types.ts';
 import { parseBody, reviveBody, type ValueText } from '../model/bodies.ts';

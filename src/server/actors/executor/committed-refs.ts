@@ -1,6 +1,6 @@
 import type { AnyEventObject, Observer } from 'xstate';
-import { replaceObjects } from '../../../util/containers.ts';
-import { isFields } from '../../../wire/values.ts';
+import { replaceObjects } from '../../../core/util/containers.ts';
+import { isFields } from '../../../core/wire/values.ts';
 import { createThrowingStub } from '../model/values.ts';
 import * as xstate from '../model/xstate-internals.ts';
 import type { LiveActor } from '../step/live-actor.ts';

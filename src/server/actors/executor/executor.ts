@@ -6,12 +6,12 @@ import {
   executorMachine,
   TICK_MS,
 } from '../../../../machines/server/executor.machine.ts';
-import { ChartActor, emit, listen } from '../../../runtime/chart-actor.ts';
-import type { Timers } from '../../../runtime/ports.ts';
-import { createStepper } from '../../../runtime/step.ts';
-import { innerFrames } from '../../../util/format.ts';
-import { TransientMap } from '../../../util/transient-map.ts';
-import type { Notice } from '../../../wire/notice.ts';
+import { ChartActor, emit, listen } from '../../../core/runtime/chart-actor.ts';
+import type { Timers } from '../../../core/runtime/ports.ts';
+import { createStepper } from '../../../core/runtime/step.ts';
+import { innerFrames } from '../../../core/util/format.ts';
+import { TransientMap } from '../../../core/util/transient-map.ts';
+import type { Notice } from '../../../core/wire/notice.ts';
 import { formatName } from '../step/step.ts';
 import type { RunnerDependencies } from './ports.ts';
 import type { ActorReport, CallResult, Command, ExecutorReport } from './protocol.ts';

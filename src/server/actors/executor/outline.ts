@@ -1,9 +1,9 @@
 import { type AnyStateMachine, createMachine } from 'xstate';
 import { fromJson } from '../../../../machines/json.ts';
 import { plainText } from '../../../client/wire/rich-json.ts';
-import { listStates } from '../../../runtime/introspection/machines.ts';
-import { definitionOf } from '../../../runtime/introspection/model.ts';
-import { isFields } from '../../../wire/values.ts';
+import { listStates } from '../../../core/runtime/introspection/machines.ts';
+import { definitionOf } from '../../../core/runtime/introspection/model.ts';
+import { isFields } from '../../../core/wire/values.ts';
 import { type ActorType, ActorTypes, CLUSTER_META, listMachines } from '../model/actor-types.ts';
 import { REAL_ENVIRONMENT } from '../model/environment.ts';
 

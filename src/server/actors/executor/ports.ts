@@ -1,5 +1,5 @@
 import type { ExecutorTask } from '../../../../machines/server/executor.machine.ts';
-import type { Timers } from '../../../runtime/ports.ts';
+import type { Timers } from '../../../core/runtime/ports.ts';
 import type { ActorTypes } from '../model/actor-types.ts';
 import type { ActorTracer } from '../step/actor-monitor.ts';
 import type { TimeAccount } from '../step/live-actor.ts';

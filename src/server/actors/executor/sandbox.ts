@@ -7,7 +7,7 @@ import { inspect } from 'node:util';
 import { runInThisContext } from 'node:vm';
 import { isMainThread, MessageChannel, receiveMessageOnPort, Worker } from 'node:worker_threads';
 import type { ExecutorTask } from '../../../../machines/server/executor.machine.ts';
-import { builtModuleFile } from '../../../host/package.ts';
+import { builtModuleFile } from '../../../core/host/package.ts';
 import { hideCredentials } from '../model/error-fields.ts';
 import type { Sandbox } from './ports.ts';
 import { describeOverrun, LIMITED_SCRIPT, STOP_FACTOR, TaskBoard } from './task-board.ts';

@@ -1,5 +1,5 @@
 import type { AnyEventObject } from 'xstate';
-import { isFields } from '../../../wire/values.ts';
+import { isFields } from '../../../core/wire/values.ts';
 import type { ActorTypes } from '../model/actor-types.ts';
 import { decodeField, type ValueText } from '../model/bodies.ts';
 import { type Issue, validate, validateEvent } from '../model/schemas.ts';

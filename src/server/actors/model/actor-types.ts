@@ -1,9 +1,13 @@
 import type { AnyActorLogic, AnyStateMachine } from 'xstate';
 import type { Json } from '../../../../machines/json.ts';
-import { checkXStateVersion, listStates, MODULE_MACHINES } from '../../../runtime/introspection/machines.ts';
-import { findUnknownNames } from '../../../runtime/introspection/unknown-names.ts';
-import { hash } from '../../../util/hash.ts';
-import { UsageError } from '../../../util/usage.ts';
+import {
+  checkXStateVersion,
+  listStates,
+  MODULE_MACHINES,
+} from '../../../core/runtime/introspection/machines.ts';
+import { findUnknownNames } from '../../../core/runtime/introspection/unknown-names.ts';
+import { hash } from '../../../core/util/hash.ts';
+import { UsageError } from '../../../core/util/usage.ts';
 import { DURATIONS, durationOf } from '../../util/duration.ts';
 import { RETENTION_MS } from '../../wire/idempotency.ts';
 import { describeSpawns, describeState } from './declarations.ts';

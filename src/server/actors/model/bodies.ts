@@ -1,6 +1,6 @@
 import { fromJson, type Json } from '../../../../machines/json.ts';
 import { MAX_NUMERIC_KEYS, revive } from '../../../client/wire/rich-json.ts';
-import { type Fields, findJsonFault, nestsTooDeep } from '../../../wire/values.ts';
+import { type Fields, findJsonFault, nestsTooDeep } from '../../../core/wire/values.ts';
 import { malformed } from '../../util/http-error.ts';
 import type { Codec } from './values.ts';
 

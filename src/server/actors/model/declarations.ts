@@ -1,5 +1,5 @@
 import type { AnyActorLogic, AnyStateMachine, AnyStateNode } from 'xstate';
-import { hash } from '../../../util/hash.ts';
+import { hash } from '../../../core/util/hash.ts';
 import { normalizeSource } from './function-source.ts';
 import type { Declaration } from './record.ts';
 import { INLINE_INVOKE, INLINE_SPAWN, listSpawnedLogics, machineOf } from './xstate-internals.ts';

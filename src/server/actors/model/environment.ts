@@ -1,5 +1,5 @@
 import type { AnyStateMachine } from 'xstate';
-import type { Timers } from '../../../runtime/ports.ts';
+import type { Timers } from '../../../core/runtime/ports.ts';
 import type { MigrationChain } from './migration.ts';
 import { type ChildRecord, splitName } from './record.ts';
 import { implicitInput, type Schemas } from './schemas.ts';

@@ -1,8 +1,8 @@
 import type { AnyStateMachine, MachineContext, StateValue } from 'xstate';
 import { ERROR } from '../../../../machines/error-codes.ts';
-import { hash } from '../../../util/hash.ts';
-import { UsageError } from '../../../util/usage.ts';
-import { isFields } from '../../../wire/values.ts';
+import { hash } from '../../../core/util/hash.ts';
+import { UsageError } from '../../../core/util/usage.ts';
+import { isFields } from '../../../core/wire/values.ts';
 import { HttpError } from '../../util/http-error.ts';
 import type { ActorSummary, FieldValue, IndexedFields, Listing } from '../../wire/actor-changes.ts';
 import { listTerms } from './function-source.ts';

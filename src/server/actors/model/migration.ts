@@ -1,7 +1,7 @@
 import type { AnyStateMachine, ContextFrom, MachineContext, SnapshotFrom, StateValue } from 'xstate';
 import type { Json } from '../../../../machines/json.ts';
 import type { MachineOf } from '../../../client/wire/machine-types.ts';
-import { UsageError } from '../../../util/usage.ts';
+import { UsageError } from '../../../core/util/usage.ts';
 
 /** This file migrates actors stored by an earlier machine version to the current version. */
 

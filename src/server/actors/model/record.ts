@@ -8,7 +8,7 @@ import {
 } from '../../../../machines/json.ts';
 import type { Resting } from '../../../../machines/server/durable-actor.machine.ts';
 import { plainText } from '../../../client/wire/rich-json.ts';
-import { storageFault } from '../../../wire/values.ts';
+import { storageFault } from '../../../core/wire/values.ts';
 import type { ActorRow, ActorSummary, Listing } from '../../wire/actor-changes.ts';
 import type { ActorView } from '../../wire/operations.ts';
 import { type DataSource, readData, shareData, sharesData } from './child-data.ts';
@@ -27,7 +27,7 @@ import { type Codec, decodePlain, type Part, type Refs } from './values.ts';
 
 /**
  * This file defines the storage format of an actor. If you change it so that earlier builds cannot read it, add a new
- * `FORMAT` in `src/wire/format.ts` (decision 0080).
+ * `FORMAT` in `src/core/wire/format.ts` (decision 0080).
  */
 
 export type * from './record-types.ts';

@@ -1,6 +1,6 @@
 import type { AnyActorLogic, AnyEventObject, AnyStateMachine } from 'xstate';
-import { inWords, UsageError } from '../../../util/usage.ts';
-import { isFields } from '../../../wire/values.ts';
+import { inWords, UsageError } from '../../../core/util/usage.ts';
+import { isFields } from '../../../core/wire/values.ts';
 import { detectInvocationKind } from './xstate-internals.ts';
 
 /**

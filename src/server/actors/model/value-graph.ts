@@ -1,4 +1,4 @@
-import { isObject } from '../../../util/containers.ts';
+import { isObject } from '../../../core/util/containers.ts';
 import { isRejection } from './error-fields.ts';
 import { isTagged, PLAIN } from './tagged-json.ts';
 import { type Fields, type Form, isDense, isJsonPrimitive } from './value-forms.ts';

@@ -1,4 +1,4 @@
-import { define, isObject } from '../../../util/containers.ts';
+import { define, isObject } from '../../../core/util/containers.ts';
 import { createRows } from './rows.ts';
 import {
   HEADER_FIELD,

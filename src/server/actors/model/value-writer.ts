@@ -1,7 +1,7 @@
 import { TYPES_MARK } from '../../../../machines/json.ts';
 import { isBinaryKind } from '../../../client/wire/bytes.ts';
 import { kindOf, Repeats } from '../../../client/wire/rich-json.ts';
-import { isObject } from '../../../util/containers.ts';
+import { isObject } from '../../../core/util/containers.ts';
 import { isError, isRejection } from './error-fields.ts';
 import {
   HEADER_FIELD,

@@ -1,8 +1,8 @@
 import { fromJson } from '../../../../machines/json.ts';
 import { decodeBytes, isBinary } from '../../../client/wire/bytes.ts';
 import { bodyOf, plainText, revive } from '../../../client/wire/rich-json.ts';
-import { define, isObject, replaceObjects } from '../../../util/containers.ts';
-import { UsageError } from '../../../util/usage.ts';
+import { define, isObject, replaceObjects } from '../../../core/util/containers.ts';
+import { UsageError } from '../../../core/util/usage.ts';
 import {
   hideCredentials,
   isError,

@@ -9,7 +9,7 @@ import {
   Actor as XStateActor,
 } from 'xstate';
 import type { Json } from '../../../../machines/json.ts';
-import { detectInvocationKind, RESOLVED } from '../../../runtime/introspection/invocation-kind.ts';
+import { detectInvocationKind, RESOLVED } from '../../../core/runtime/introspection/invocation-kind.ts';
 import type { InvocationKind, MachineRecord } from './record.ts';
 
 export { detectInvocationKind, RESOLVED };

@@ -1,5 +1,5 @@
 import type { ExecutorEnding, ExecutorTask } from '../../../../machines/server/executor.machine.ts';
-import { counted } from '../../../util/format.ts';
+import { counted } from '../../../core/util/format.ts';
 import type { Source } from '../model/sources.ts';
 import { formatName } from '../step/step.ts';
 import { CulpritSearch, type SearchStep } from './culprit-search.ts';

@@ -1,5 +1,5 @@
 import { fromJson } from '../../../../machines/json.ts';
-import { findJsonFault } from '../../../wire/values.ts';
+import { findJsonFault } from '../../../core/wire/values.ts';
 import type { OutboxMessage } from '../../wire/actor-changes.ts';
 import type { CallResult } from '../executor/protocol.ts';
 import { isClientEvent, type ValidateCall, type Validation } from '../executor/validation.ts';

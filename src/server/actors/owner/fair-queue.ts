@@ -1,5 +1,5 @@
 import { invariant } from '../../../../machines/assert.ts';
-import { TransientMap } from '../../../util/transient-map.ts';
+import { TransientMap } from '../../../core/util/transient-map.ts';
 
 /** Names a source of work, from the general to the specific, such as `['timer', 'order']`. */
 export type Flow = readonly string[];

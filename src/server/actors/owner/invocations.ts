@@ -1,8 +1,8 @@
 import { invariant } from '../../../../machines/assert.ts';
 import type { ExecutorEnding, ExecutorTask } from '../../../../machines/server/executor.machine.ts';
 import type { ProgressMark } from '../../../client/wire/progress.ts';
-import { DueQueue } from '../../../util/due-queue.ts';
-import { hash } from '../../../util/hash.ts';
+import { DueQueue } from '../../../core/util/due-queue.ts';
+import { hash } from '../../../core/util/hash.ts';
 import type { ActorRow } from '../../wire/actor-changes.ts';
 import type { ActorReport, StepReport } from '../executor/protocol.ts';
 import { type ChildRecord, type Invocation, listInvocations } from '../model/record.ts';

@@ -1,6 +1,6 @@
 import { invariant } from '../../../../machines/assert.ts';
-import { counted } from '../../../util/format.ts';
-import type { Notice } from '../../../wire/notice.ts';
+import { counted } from '../../../core/util/format.ts';
+import type { Notice } from '../../../core/wire/notice.ts';
 import type { ActorChange, MailboxCounts, OutboxMessage } from '../../wire/actor-changes.ts';
 import type { JobCause } from '../executor/protocol.ts';
 import { splitName } from '../model/record.ts';

@@ -2,8 +2,8 @@ import { invariant } from '../../../../machines/assert.ts';
 import { ERROR } from '../../../../machines/error-codes.ts';
 import { fromJson, type JsonText, withoutTypes } from '../../../../machines/json.ts';
 import type { JsonEvent } from '../../../../machines/operations.ts';
-import { innerFrames } from '../../../util/format.ts';
-import type { Notice } from '../../../wire/notice.ts';
+import { innerFrames } from '../../../core/util/format.ts';
+import type { Notice } from '../../../core/wire/notice.ts';
 import {
   type ActorChange,
   type ActorRow,

@@ -1,8 +1,8 @@
 import type { JsonText } from '../../../../machines/json.ts';
 import type { ProgressMark } from '../../../client/wire/progress.ts';
-import type { ActorStep } from '../../../runtime/chart-actor.ts';
-import type { Timers } from '../../../runtime/ports.ts';
-import type { Notice } from '../../../wire/notice.ts';
+import type { ActorStep } from '../../../core/runtime/chart-actor.ts';
+import type { Timers } from '../../../core/runtime/ports.ts';
+import type { Notice } from '../../../core/wire/notice.ts';
 import type { Executor } from '../executor/executor.ts';
 import type { ActorTypes } from '../model/actor-types.ts';
 import type { Measurement } from '../step/actor-monitor.ts';

@@ -9,9 +9,9 @@ import {
   isBuiltInBinary,
 } from '../../../client/wire/bytes.ts';
 import { plainText } from '../../../client/wire/rich-json.ts';
-import { define, isObject } from '../../../util/containers.ts';
-import { crc32, hash } from '../../../util/hash.ts';
-import { isFields } from '../../../wire/values.ts';
+import { define, isObject } from '../../../core/util/containers.ts';
+import { crc32, hash } from '../../../core/util/hash.ts';
+import { isFields } from '../../../core/wire/values.ts';
 import { isRejection } from '../model/error-fields.ts';
 import { isDense, isJsonPrimitive } from '../model/value-forms.ts';
 import type { Codec, Refs } from '../model/values.ts';

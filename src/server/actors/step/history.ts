@@ -1,7 +1,7 @@
 import { fromJson, type JsonText, jsonList, jsonObject, toJson } from '../../../../machines/json.ts';
 import type { JsonEvent } from '../../../../machines/operations.ts';
 import { richText } from '../../../client/wire/rich-json.ts';
-import { replaceObjects } from '../../../util/containers.ts';
+import { replaceObjects } from '../../../core/util/containers.ts';
 import type { ActorChange, ActorRow, StoredStep } from '../../wire/actor-changes.ts';
 import type { ActorTypes } from '../model/actor-types.ts';
 import { ChildIndex } from '../model/details.ts';

@@ -1,7 +1,7 @@
 import * as v from 'valibot';
 import type { AnyActorLogic, AnyStateMachine, AnyStateNode } from 'xstate';
 import { fromJson, type JsonText } from '../../../../machines/json.ts';
-import { define, replaceObjects } from '../../../util/containers.ts';
+import { define, replaceObjects } from '../../../core/util/containers.ts';
 import type { ActorRow } from '../../wire/actor-changes.ts';
 import { knowsEvent } from '../model/actor-types.ts';
 import { type MachineRecord, splitName } from '../model/record.ts';

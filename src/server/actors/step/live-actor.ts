@@ -1,7 +1,7 @@
 import type { AnyActorLogic, AnyEventObject, AnyStateMachine } from 'xstate';
 import type { JsonText } from '../../../../machines/json.ts';
 import { richText } from '../../../client/wire/rich-json.ts';
-import { replaceObjects } from '../../../util/containers.ts';
+import { replaceObjects } from '../../../core/util/containers.ts';
 import { type ActorType, type ActorTypes, knowsEvent } from '../model/actor-types.ts';
 import { Capture } from '../model/capture.ts';
 import type { DataSource } from '../model/child-data.ts';

@@ -1,6 +1,6 @@
 import type { AnyActorLogic, AnyStateMachine, AnyStateNode } from 'xstate';
 import type { Json, JsonText } from '../../../../machines/json.ts';
-import { define } from '../../../util/containers.ts';
+import { define } from '../../../core/util/containers.ts';
 import type { ActorRow } from '../../wire/actor-changes.ts';
 import { type DataSource, readData, sharesData } from '../model/child-data.ts';
 import { describeSpawns, describeState } from '../model/declarations.ts';

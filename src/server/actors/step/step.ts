@@ -10,9 +10,9 @@ import {
   durableActorMachine,
   type Resting,
 } from '../../../../machines/server/durable-actor.machine.ts';
-import { stateText } from '../../../runtime/plain-data.ts';
-import { createStepper } from '../../../runtime/step.ts';
-import { bytesOfJson } from '../../../wire/values.ts';
+import { stateText } from '../../../core/runtime/plain-data.ts';
+import { createStepper } from '../../../core/runtime/step.ts';
+import { bytesOfJson } from '../../../core/wire/values.ts';
 import { type ActorRow, measureRow, type OutboxMessage } from '../../wire/actor-changes.ts';
 import { encodeRow } from '../../wire/actor-encoding.ts';
 import { type ActorType, type ActorTypes, knowsEvent, listEventTypes } from '../model/actor-types.ts';

@@ -1,6 +1,6 @@
 import type { AnyActorLogic, AnyStateMachine, AnyStateNode } from 'xstate';
 import type { Json } from '../../../../machines/json.ts';
-import { listStates } from '../../../runtime/introspection/machines.ts';
+import { listStates } from '../../../core/runtime/introspection/machines.ts';
 import { describeSpawns, describeState, statePathOf } from '../model/declarations.ts';
 import type { ChildRecord, Declaration } from '../model/record.ts';
 import { listSpawns } from '../model/xstate-internals.ts';

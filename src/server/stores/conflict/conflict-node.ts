@@ -8,23 +8,28 @@ import type { LwwEntry } from '../../../../machines/register/lww-entry.ts';
 import type { Versions } from '../../../../machines/register/versions.ts';
 import { type ClockToken, formatToken, type SignedEvent } from '../../../../machines/session/token.ts';
 import type { TokenVerdict } from '../../../../machines/session/token-wait.machine.ts';
-import { afterThisTurn, monotonicMs, NamedTimers, sleep, wallMs } from '../../../host/clock.ts';
-import { freshSeed, randomId, randomSecret } from '../../../host/entropy.ts';
-import { HEAP_LIMIT_BYTES } from '../../../host/heap.ts';
-import type { Line } from '../../../host/lines.ts';
-import { ConflictStoreReplica } from '../../../replica/gossip/conflict-store-replica.ts';
-import { isTombstone } from '../../../replica/gossip/items.ts';
-import type { PeerProgress, Readiness } from '../../../replica/gossip/readiness.ts';
-import type { CopyRequest } from '../../../replica/gossip/receipts.ts';
-import type { DirectorySpace } from '../../../replica/open-disk.ts';
-import { type Growth, NodeStreams, type OpenedDisk, type StoreOptions } from '../../../replica/replica.ts';
-import { emit, listen } from '../../../runtime/chart-actor.ts';
-import type { Tracer } from '../../../trace/tracer.ts';
-import { formatBytes, formatNumber } from '../../../util/format.ts';
-import { sortedMap } from '../../../util/sorted-map.ts';
-import { TransientMap } from '../../../util/transient-map.ts';
-import { keyValueProtocol } from '../../../wire/messages.ts';
-import type { Notice } from '../../../wire/notice.ts';
+import { afterThisTurn, monotonicMs, NamedTimers, sleep, wallMs } from '../../../core/host/clock.ts';
+import { freshSeed, randomId, randomSecret } from '../../../core/host/entropy.ts';
+import { HEAP_LIMIT_BYTES } from '../../../core/host/heap.ts';
+import type { Line } from '../../../core/host/lines.ts';
+import { ConflictStoreReplica } from '../../../core/replica/gossip/conflict-store-replica.ts';
+import { isTombstone } from '../../../core/replica/gossip/items.ts';
+import type { PeerProgress, Readiness } from '../../../core/replica/gossip/readiness.ts';
+import type { CopyRequest } from '../../../core/replica/gossip/receipts.ts';
+import type { DirectorySpace } from '../../../core/replica/open-disk.ts';
+import {
+  type Growth,
+  NodeStreams,
+  type OpenedDisk,
+  type StoreOptions,
+} from '../../../core/replica/replica.ts';
+import { emit, listen } from '../../../core/runtime/chart-actor.ts';
+import type { Tracer } from '../../../core/trace/tracer.ts';
+import { formatBytes, formatNumber } from '../../../core/util/format.ts';
+import { sortedMap } from '../../../core/util/sorted-map.ts';
+import { TransientMap } from '../../../core/util/transient-map.ts';
+import { keyValueProtocol } from '../../../core/wire/messages.ts';
+import type { Notice } from '../../../core/wire/notice.ts';
 import { isForeign, type PeerState, type PeerTransport } from '../../transport/peer-transport.ts';
 import { toSortable } from '../../util/sortable.ts';
 import type { ClientOutcome } from '../../wire/operations.ts';

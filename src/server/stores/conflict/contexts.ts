@@ -3,7 +3,7 @@ import * as v from 'valibot';
 import type { VersionVector } from '../../../../machines/clocks/version-vector.ts';
 import { fromJson } from '../../../../machines/json.ts';
 import { MAX_COUNT } from '../../../../machines/register/owner.ts';
-import { formatLanes, hashItem } from '../../../replica/gossip/digest-trie.ts';
+import { formatLanes, hashItem } from '../../../core/replica/gossip/digest-trie.ts';
 import type { Signer } from './signer.ts';
 
 /**

@@ -1,12 +1,12 @@
 import { join } from '../../../../machines/clocks/version-vector.ts';
 import type { Mode } from '../../../../machines/conflict-store/operations.ts';
-import { monotonicMs, sleep } from '../../../host/clock.ts';
-import { listCurrentMembers } from '../../../replica/gossip/cluster-metadata.ts';
-import type { StoreCounters } from '../../../replica/gossip/item-journal.ts';
-import { NodeStreams } from '../../../replica/replica.ts';
-import { StorageError } from '../../../storage/storage-error.ts';
-import type { Superblock } from '../../../storage/superblock.ts';
-import { keyValueProtocol } from '../../../wire/messages.ts';
+import { monotonicMs, sleep } from '../../../core/host/clock.ts';
+import { listCurrentMembers } from '../../../core/replica/gossip/cluster-metadata.ts';
+import type { StoreCounters } from '../../../core/replica/gossip/item-journal.ts';
+import { NodeStreams } from '../../../core/replica/replica.ts';
+import { StorageError } from '../../../core/storage/storage-error.ts';
+import type { Superblock } from '../../../core/storage/superblock.ts';
+import { keyValueProtocol } from '../../../core/wire/messages.ts';
 import { isForeign, type PeerTransport, type TransportOptions } from '../../transport/peer-transport.ts';
 import { PeerWire } from '../peer-wire.ts';
 

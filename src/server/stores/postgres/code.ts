@@ -1,5 +1,5 @@
-import { listStates } from '../../../runtime/introspection/machines.ts';
-import { hash } from '../../../util/hash.ts';
+import { listStates } from '../../../core/runtime/introspection/machines.ts';
+import { hash } from '../../../core/util/hash.ts';
 import type { ActorType, ActorTypes } from '../../actors/model/actor-types.ts';
 
 /**

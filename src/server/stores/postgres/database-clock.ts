@@ -1,5 +1,5 @@
-import { monotonicMs, wallMs } from '../../../host/clock.ts';
-import { formatMs } from '../../../util/format.ts';
+import { monotonicMs, wallMs } from '../../../core/host/clock.ts';
+import { formatMs } from '../../../core/util/format.ts';
 import { MAX_SKEW_MS } from '../../actors/owner/ports.ts';
 
 /**

@@ -1,6 +1,6 @@
 import { ERROR } from '../../../../machines/error-codes.ts';
 import { fromJson, type JsonText } from '../../../../machines/json.ts';
-import { afterThisTurn, wallMs } from '../../../host/clock.ts';
+import { afterThisTurn, wallMs } from '../../../core/host/clock.ts';
 import {
   type ActorFilter,
   type ActorService,

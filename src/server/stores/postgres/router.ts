@@ -1,9 +1,9 @@
 import { Subject } from 'rxjs';
 import { ERROR } from '../../../../machines/error-codes.ts';
 import { fromJson } from '../../../../machines/json.ts';
-import { monotonicMs, NamedTimers, wallMs } from '../../../host/clock.ts';
-import type { Line } from '../../../host/lines.ts';
-import { TransientMap } from '../../../util/transient-map.ts';
+import { monotonicMs, NamedTimers, wallMs } from '../../../core/host/clock.ts';
+import type { Line } from '../../../core/host/lines.ts';
+import { TransientMap } from '../../../core/util/transient-map.ts';
 import type { StoreResponse } from '../../actors/actor-service.ts';
 import { nameOf } from '../../actors/model/record.ts';
 import type { ReplyCallback } from '../../actors/owner/idempotency.ts';

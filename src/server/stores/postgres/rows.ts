@@ -1,6 +1,6 @@
 import { createHash } from 'node:crypto';
 import { fromJson, type JsonText } from '../../../../machines/json.ts';
-import { fmix32, hash } from '../../../util/hash.ts';
+import { fmix32, hash } from '../../../core/util/hash.ts';
 import { damagedRow } from '../../actors/model/record.ts';
 import {
   type ActorChange,

@@ -1,8 +1,8 @@
 import { readFileSync } from 'node:fs';
 import type { ConnectionOptions } from 'node:tls';
 import type { Client } from 'pg';
-import { formatFileOption } from '../../../host/secret-files.ts';
-import { oneOf, UsageError } from '../../../util/usage.ts';
+import { formatFileOption } from '../../../core/host/secret-files.ts';
+import { oneOf, UsageError } from '../../../core/util/usage.ts';
 
 /**
  * Handles the security-related connection parameters of libpq 18. The `pg` driver silently ignores most of them, so

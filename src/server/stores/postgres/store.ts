@@ -1,9 +1,9 @@
 import { LRUCache } from 'lru-cache';
 import { fromJson } from '../../../../machines/json.ts';
 import type { Claim } from '../../../../machines/server/ownership.machine.ts';
-import { afterThisTurn, monotonicMs } from '../../../host/clock.ts';
-import { hash } from '../../../util/hash.ts';
-import { TransientMap } from '../../../util/transient-map.ts';
+import { afterThisTurn, monotonicMs } from '../../../core/host/clock.ts';
+import { hash } from '../../../core/util/hash.ts';
+import { TransientMap } from '../../../core/util/transient-map.ts';
 import { nameOf } from '../../actors/model/record.ts';
 import type { ActorStore, Loaded } from '../../actors/owner/store.ts';
 import type { TransferSize } from '../../util/transfer-size.ts';

@@ -1,6 +1,6 @@
 import type { JsonText } from '../../../../machines/json.ts';
-import { monotonicMs } from '../../../host/clock.ts';
-import type { Timers } from '../../../runtime/ports.ts';
+import { monotonicMs } from '../../../core/host/clock.ts';
+import type { Timers } from '../../../core/runtime/ports.ts';
 import type { ChangeSink, PreparedStream } from '../../actors/actor-service.ts';
 import { nameOf, responseText } from '../../actors/model/record.ts';
 import { changesGone, HttpError, unavailable } from '../../util/http-error.ts';

@@ -1,8 +1,8 @@
 import { userInfo } from 'node:os';
 import type { ClientConfig } from 'pg';
 import { parse, toClientConfig } from 'pg-connection-string';
-import { describeFileError, formatFileOption } from '../../../host/secret-files.ts';
-import { oneOf, UsageError } from '../../../util/usage.ts';
+import { describeFileError, formatFileOption } from '../../../core/host/secret-files.ts';
+import { oneOf, UsageError } from '../../../core/util/usage.ts';
 import { buildTlsOptions, checkSecurity, type Demands, SECURITY_VARIABLES } from './security.ts';
 
 type Config = ClientConfig & Demands;

@@ -7,13 +7,13 @@ import {
   shareOf,
   splitSurplus,
 } from '../../../../machines/server/ownership.machine.ts';
-import { afterThisTurn, monotonicMs, NamedTimers, pause, sleep, wallMs } from '../../../host/clock.ts';
-import { randomId } from '../../../host/entropy.ts';
-import type { Logger } from '../../../host/log.ts';
-import { packageVersion } from '../../../host/package.ts';
-import { ChartActor, emit, listen } from '../../../runtime/chart-actor.ts';
-import { createStepper } from '../../../runtime/step.ts';
-import { counted } from '../../../util/format.ts';
+import { afterThisTurn, monotonicMs, NamedTimers, pause, sleep, wallMs } from '../../../core/host/clock.ts';
+import { randomId } from '../../../core/host/entropy.ts';
+import type { Logger } from '../../../core/host/log.ts';
+import { packageVersion } from '../../../core/host/package.ts';
+import { ChartActor, emit, listen } from '../../../core/runtime/chart-actor.ts';
+import { createStepper } from '../../../core/runtime/step.ts';
+import { counted } from '../../../core/util/format.ts';
 import { Owner } from '../../actors/owner/owner.ts';
 import type { EmittedProgress, OwnerDependencies } from '../../actors/owner/ports.ts';
 import type { StopTimeout } from '../../actors/owner/wind-down.ts';

@@ -1,9 +1,9 @@
-import { monotonicMs, sleep } from '../../../host/clock.ts';
-import type { HttpAddress } from '../../../host/http-address.ts';
-import { requestJson } from '../../../host/request-json.ts';
-import type { AdminTransport } from '../../../replica/membership-changes.ts';
-import { UsageError } from '../../../util/usage.ts';
-import { isFields } from '../../../wire/values.ts';
+import { monotonicMs, sleep } from '../../../core/host/clock.ts';
+import type { HttpAddress } from '../../../core/host/http-address.ts';
+import { requestJson } from '../../../core/host/request-json.ts';
+import type { AdminTransport } from '../../../core/replica/membership-changes.ts';
+import { UsageError } from '../../../core/util/usage.ts';
+import { isFields } from '../../../core/wire/values.ts';
 
 const PATHS: { readonly [type: string]: string } = {
   members: '/members?progress=true',

@@ -1,7 +1,7 @@
 import type { NodeMessage } from '../../../../machines/maelstrom/events.ts';
 import { lastIndex } from '../../../../machines/raft/log.ts';
-import { monotonicMs, pause } from '../../../host/clock.ts';
-import type { RaftReplica } from '../../../replica/raft/index.ts';
+import { monotonicMs, pause } from '../../../core/host/clock.ts';
+import type { RaftReplica } from '../../../core/replica/raft/index.ts';
 import { unavailable } from '../../util/http-error.ts';
 import type { HealthMonitor } from './health.ts';
 

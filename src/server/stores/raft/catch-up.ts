@@ -1,7 +1,7 @@
 import type { Progress, RaftContext } from '../../../../machines/raft/context.ts';
 import { bytesOf } from '../../../../machines/raft/log.ts';
-import type { SnapshotProgress } from '../../../replica/raft/index.ts';
-import { counted, formatBytes, formatNumber } from '../../../util/format.ts';
+import type { SnapshotProgress } from '../../../core/replica/raft/index.ts';
+import { counted, formatBytes, formatNumber } from '../../../core/util/format.ts';
 
 /** The progress of a follower that is more than a second behind its leader. */
 export type CatchUp = {

@@ -1,10 +1,10 @@
 import { ERROR } from '../../../../machines/error-codes.ts';
 import { lastIndex } from '../../../../machines/raft/log.ts';
-import { monotonicMs, pause } from '../../../host/clock.ts';
-import type { DirectorySpace } from '../../../replica/open-disk.ts';
-import type { Disk } from '../../../runtime/ports.ts';
-import { type DiskUse, spaceForDeletions } from '../../../storage/files/disk-space.ts';
-import { messageOf } from '../../../util/format.ts';
+import { monotonicMs, pause } from '../../../core/host/clock.ts';
+import type { DirectorySpace } from '../../../core/replica/open-disk.ts';
+import type { Disk } from '../../../core/runtime/ports.ts';
+import { type DiskUse, spaceForDeletions } from '../../../core/storage/files/disk-space.ts';
+import { messageOf } from '../../../core/util/format.ts';
 import { operationFailed, unavailable } from '../../util/http-error.ts';
 import type { DiskWatch } from '../disk-watch.ts';
 import type { ServedReplica } from './state/served-state.ts';

@@ -3,11 +3,11 @@ import { parseJson } from '../../../../machines/json.ts';
 import { lastIndex } from '../../../../machines/raft/log.ts';
 import { isVoter } from '../../../../machines/raft/membership.ts';
 import { isRecovering } from '../../../../machines/raft/recovery.ts';
-import type { Line } from '../../../host/lines.ts';
-import { packageVersion } from '../../../host/package.ts';
-import { describeReplay } from '../../../replica/raft/index.ts';
-import type { DiskUse } from '../../../storage/files/disk-space.ts';
-import type { Notice } from '../../../wire/notice.ts';
+import type { Line } from '../../../core/host/lines.ts';
+import { packageVersion } from '../../../core/host/package.ts';
+import { describeReplay } from '../../../core/replica/raft/index.ts';
+import type { DiskUse } from '../../../core/storage/files/disk-space.ts';
+import type { Notice } from '../../../core/wire/notice.ts';
 import type { PeerTransport } from '../../transport/peer-transport.ts';
 import type { DiskWatch } from '../disk-watch.ts';
 import {

@@ -1,4 +1,4 @@
-import type { RaftReplica } from '../../../replica/raft/index.ts';
+import type { RaftReplica } from '../../../core/replica/raft/index.ts';
 
 /**
  * A node is idle if it applies at most `maxEntries` entries, of at most `maxBytes` together, within `ms`. A few entries are

@@ -1,12 +1,12 @@
-import { type JsonRequest, requestJson } from '../../../host/request-json.ts';
+import { type JsonRequest, requestJson } from '../../../core/host/request-json.ts';
 import {
   type AdminTransport,
   changeMembers,
   fetchMembers,
   listMembers,
-} from '../../../replica/membership-changes.ts';
-import { UsageError } from '../../../util/usage.ts';
-import { isFields } from '../../../wire/values.ts';
+} from '../../../core/replica/membership-changes.ts';
+import { UsageError } from '../../../core/util/usage.ts';
+import { isFields } from '../../../core/wire/values.ts';
 import type { Invitation } from './served-node.ts';
 
 /**

@@ -1,6 +1,6 @@
-import { unlessCorrupt } from '../../../replica/raft/index.ts';
-import type { Ports } from '../../../runtime/ports.ts';
-import type { Notice } from '../../../wire/notice.ts';
+import { unlessCorrupt } from '../../../core/replica/raft/index.ts';
+import type { Ports } from '../../../core/runtime/ports.ts';
+import type { Notice } from '../../../core/wire/notice.ts';
 import type { StoreResponse } from '../../actors/actor-service.ts';
 import type { KeepAliveOperation, LeaseOperation, RenewLeasesOperation } from '../../wire/operations.ts';
 import { MAX_LEAD_MS } from './keys/lease-clock.ts';

@@ -4,20 +4,27 @@ import type { Entry } from '../../../../machines/raft/events.ts';
 import { isMember } from '../../../../machines/raft/membership.ts';
 import { hasActiveMajority } from '../../../../machines/raft/replication.ts';
 import type { RaftSettings } from '../../../../machines/raft/settings.ts';
-import { afterThisTurn, monotonicMs, NamedTimers, pause, pollUntil, wallMs } from '../../../host/clock.ts';
-import { freshSeed, randomId } from '../../../host/entropy.ts';
-import { HEAP_LIMIT_BYTES } from '../../../host/heap.ts';
-import type { Line } from '../../../host/lines.ts';
-import type { DirectorySpace } from '../../../replica/open-disk.ts';
-import { unlessCorrupt } from '../../../replica/raft/index.ts';
-import { NodeStreams, type OpenedDisk } from '../../../replica/replica.ts';
-import { emit, listen } from '../../../runtime/chart-actor.ts';
-import { FAILURE_DETECTOR_TIMERS, type Ports, type Timers } from '../../../runtime/ports.ts';
-import type { DiskUse } from '../../../storage/files/disk-space.ts';
-import { createDivergenceError } from '../../../storage/storage-error.ts';
-import type { Tracer } from '../../../trace/tracer.ts';
-import { formatBytes } from '../../../util/format.ts';
-import type { Notice } from '../../../wire/notice.ts';
+import {
+  afterThisTurn,
+  monotonicMs,
+  NamedTimers,
+  pause,
+  pollUntil,
+  wallMs,
+} from '../../../core/host/clock.ts';
+import { freshSeed, randomId } from '../../../core/host/entropy.ts';
+import { HEAP_LIMIT_BYTES } from '../../../core/host/heap.ts';
+import type { Line } from '../../../core/host/lines.ts';
+import type { DirectorySpace } from '../../../core/replica/open-disk.ts';
+import { unlessCorrupt } from '../../../core/replica/raft/index.ts';
+import { NodeStreams, type OpenedDisk } from '../../../core/replica/replica.ts';
+import { emit, listen } from '../../../core/runtime/chart-actor.ts';
+import { FAILURE_DETECTOR_TIMERS, type Ports, type Timers } from '../../../core/runtime/ports.ts';
+import type { DiskUse } from '../../../core/storage/files/disk-space.ts';
+import { createDivergenceError } from '../../../core/storage/storage-error.ts';
+import type { Tracer } from '../../../core/trace/tracer.ts';
+import { formatBytes } from '../../../core/util/format.ts';
+import type { Notice } from '../../../core/wire/notice.ts';
 import type { StoreResponse } from '../../actors/actor-service.ts';
 import type { Executor } from '../../actors/executor/executor.ts';
 import type { ActorTypes } from '../../actors/model/actor-types.ts';

@@ -11,19 +11,19 @@ import {
   RaftReplica,
   type RestoreStatus,
   unlessCorrupt,
-} from '../../../replica/raft/index.ts';
+} from '../../../core/replica/raft/index.ts';
 import type {
   LeaderChange,
   NodeCore,
   NodeOptions,
   NodeStreams,
   OpenedDisk,
-} from '../../../replica/replica.ts';
-import { type ActorStep, emit, listen } from '../../../runtime/chart-actor.ts';
-import type { Ports } from '../../../runtime/ports.ts';
-import { advance, SLICE_BUDGET, type Sliced, type Slicer } from '../../../util/sliced.ts';
-import { TransientMap } from '../../../util/transient-map.ts';
-import type { Notice } from '../../../wire/notice.ts';
+} from '../../../core/replica/replica.ts';
+import { type ActorStep, emit, listen } from '../../../core/runtime/chart-actor.ts';
+import type { Ports } from '../../../core/runtime/ports.ts';
+import { advance, SLICE_BUDGET, type Sliced, type Slicer } from '../../../core/util/sliced.ts';
+import { TransientMap } from '../../../core/util/transient-map.ts';
+import type { Notice } from '../../../core/wire/notice.ts';
 import type { StoreResponse } from '../../actors/actor-service.ts';
 import type { ActorTypes } from '../../actors/model/actor-types.ts';
 import { type OwnerDependencies, STOP_TIMEOUT_MS } from '../../actors/owner/ports.ts';

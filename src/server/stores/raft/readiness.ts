@@ -1,5 +1,5 @@
-import { pause } from '../../../host/clock.ts';
-import { describeReplay, READ_REFUSALS } from '../../../replica/raft/index.ts';
+import { pause } from '../../../core/host/clock.ts';
+import { describeReplay, READ_REFUSALS } from '../../../core/replica/raft/index.ts';
 import { describeStall } from './advice.ts';
 import { describeCatchUp } from './catch-up.ts';
 import type { ServedNode } from './served-node.ts';

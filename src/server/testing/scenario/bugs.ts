@@ -1,13 +1,13 @@
 import type { AnyStateMachine } from 'xstate';
-import { withoutConsole } from '../../../host/virtual-globals.ts';
-import { MISSING_INPUT, watchFields } from '../../../testing/paths/missing.ts';
-import type { PartialModel } from '../../../testing/paths/model.ts';
-import { timerOf } from '../../../testing/paths/pending.ts';
-import { createMachineRunner } from '../../../testing/paths/runner.ts';
-import { Search } from '../../../testing/paths/search.ts';
-import { withFixedReadings } from '../../../testing/paths/stepper.ts';
-import { listMoves } from '../../../testing/paths/visit.ts';
-import { messageOf } from '../../../util/format.ts';
+import { withoutConsole } from '../../../core/host/virtual-globals.ts';
+import { messageOf } from '../../../core/util/format.ts';
+import { MISSING_INPUT, watchFields } from '../../../tools/paths/missing.ts';
+import type { PartialModel } from '../../../tools/paths/model.ts';
+import { timerOf } from '../../../tools/paths/pending.ts';
+import { createMachineRunner } from '../../../tools/paths/runner.ts';
+import { Search } from '../../../tools/paths/search.ts';
+import { withFixedReadings } from '../../../tools/paths/stepper.ts';
+import { listMoves } from '../../../tools/paths/visit.ts';
 import { listMachines } from '../../actors/model/actor-types.ts';
 
 /** An error that no guess can have caused, and the number of client events that lead to it. */

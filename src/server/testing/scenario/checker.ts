@@ -1,8 +1,8 @@
 import { excerpt, fromJson, type Json, sameJson, withoutTypes } from '../../../../machines/json.ts';
-import type { HistoryEvent } from '../../../testing/histories/history.ts';
-import { operations, type RecordedOperation } from '../../../testing/histories/operations.ts';
-import type { Headline, HistoryVerdict } from '../../../testing/workloads/workload.ts';
-import { counted } from '../../../util/format.ts';
+import { counted } from '../../../core/util/format.ts';
+import type { HistoryEvent } from '../../../tools/histories/history.ts';
+import { operations, type RecordedOperation } from '../../../tools/histories/operations.ts';
+import type { Headline, HistoryVerdict } from '../../../tools/workloads/workload.ts';
 import { parseView } from '../../actors/model/record.ts';
 import { MAX_VIEW_LENGTH } from '../../wire/idempotency.ts';
 import { Finding, Replay, type StepLogEntry } from './replay.ts';

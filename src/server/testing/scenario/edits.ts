@@ -1,6 +1,6 @@
 import { type AnyStateMachine, type AnyStateNode, createMachine } from 'xstate';
-import { listStates } from '../../../runtime/introspection/machines.ts';
-import { hash } from '../../../util/hash.ts';
+import { listStates } from '../../../core/runtime/introspection/machines.ts';
+import { hash } from '../../../core/util/hash.ts';
 import { describeSpawns, describeState } from '../../actors/model/declarations.ts';
 import type { Declaration } from '../../actors/model/record.ts';
 

@@ -1,7 +1,7 @@
 import type { AnyStateMachine } from 'xstate';
-import { withVirtualGlobals } from '../../../host/virtual-globals.ts';
-import { lacksMessages } from '../../../testing/faults/deploy.ts';
-import { hash } from '../../../util/hash.ts';
+import { withVirtualGlobals } from '../../../core/host/virtual-globals.ts';
+import { hash } from '../../../core/util/hash.ts';
+import { lacksMessages } from '../../../tools/faults/deploy.ts';
 import type { Environment, InvocationResult, MachineCode } from '../../actors/model/environment.ts';
 import { type ChildRecord, splitName } from '../../actors/model/record.ts';
 import { editMachine, originalChild } from './edits.ts';

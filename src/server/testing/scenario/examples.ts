@@ -1,12 +1,12 @@
 import { type AnyEventObject, type AnyMachineSnapshot, type AnyStateMachine, pathToStateValue } from 'xstate';
-import { withoutConsole } from '../../../host/virtual-globals.ts';
-import { listStates } from '../../../runtime/introspection/machines.ts';
-import { listChildren } from '../../../testing/paths/children.ts';
-import { eventsIn } from '../../../testing/paths/events.ts';
-import { listUnimplemented, type NamedTransition } from '../../../testing/paths/names.ts';
-import { endedChildOf, pendingOf, withPending } from '../../../testing/paths/pending.ts';
-import { createRecorder } from '../../../testing/paths/recorder.ts';
-import { FieldValues } from '../../../testing/paths/serialize.ts';
+import { withoutConsole } from '../../../core/host/virtual-globals.ts';
+import { listStates } from '../../../core/runtime/introspection/machines.ts';
+import { listChildren } from '../../../tools/paths/children.ts';
+import { eventsIn } from '../../../tools/paths/events.ts';
+import { listUnimplemented, type NamedTransition } from '../../../tools/paths/names.ts';
+import { endedChildOf, pendingOf, withPending } from '../../../tools/paths/pending.ts';
+import { createRecorder } from '../../../tools/paths/recorder.ts';
+import { FieldValues } from '../../../tools/paths/serialize.ts';
 import { Placeholder } from './placeholder.ts';
 
 /** Examples of the data that a machine reads. */

@@ -1,7 +1,7 @@
 import type { AnyEventObject } from 'xstate';
 import { fromJson } from '../../../../machines/json.ts';
 import type { JsonEvent } from '../../../../machines/operations.ts';
-import type { Exported } from '../../../runtime/introspection/machines.ts';
+import type { Exported } from '../../../core/runtime/introspection/machines.ts';
 import { endOfInvocation } from '../../actors/executor/attempts.ts';
 import { listEventTypes, listMachines } from '../../actors/model/actor-types.ts';
 import { listInvocations, nameOf, parseDetails, parseValue } from '../../actors/model/record.ts';

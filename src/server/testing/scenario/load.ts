@@ -1,6 +1,6 @@
-import type { Exports } from '../../../host/load-module.ts';
-import { loadUnderTest } from '../../../maelstrom/protocol/load.ts';
-import { inWords, UsageError } from '../../../util/usage.ts';
+import type { Exports } from '../../../core/host/load-module.ts';
+import { loadUnderTest } from '../../../core/maelstrom/protocol/load.ts';
+import { inWords, UsageError } from '../../../core/util/usage.ts';
 import { loadPolyfills, requireMachines } from '../../load-machines.ts';
 import { guessScenario } from './guess.ts';
 import { Scenario, type ScenarioOptions } from './scenario.ts';

@@ -1,7 +1,7 @@
 import type { AnyEventObject } from 'xstate';
 import { fromJson, type Json } from '../../../../machines/json.ts';
-import type { Model, Sent } from '../../../testing/model-check/model.ts';
-import { Timers } from '../../../testing/paths/timers.ts';
+import type { Model, Sent } from '../../../tools/model-check/model.ts';
+import { Timers } from '../../../tools/paths/timers.ts';
 import { endOfInvocation } from '../../actors/executor/attempts.ts';
 import { listInvocations, parseDetails } from '../../actors/model/record.ts';
 import { plainText } from '../../actors/model/values.ts';

@@ -1,8 +1,8 @@
 import type { AnyEventObject } from 'xstate';
 import { canonical, type Json } from '../../../../machines/json.ts';
 import { revive } from '../../../client/wire/rich-json.ts';
-import { withVirtualGlobals } from '../../../host/virtual-globals.ts';
-import { machinesIn } from '../../../runtime/introspection/machines.ts';
+import { withVirtualGlobals } from '../../../core/host/virtual-globals.ts';
+import { machinesIn } from '../../../core/runtime/introspection/machines.ts';
 import { endOfInvocation } from '../../actors/executor/attempts.ts';
 import { ActorTypes } from '../../actors/model/actor-types.ts';
 import {

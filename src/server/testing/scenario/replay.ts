@@ -1,8 +1,8 @@
 import { excerpt, fromJson } from '../../../../machines/json.ts';
 import type { JsonEvent } from '../../../../machines/operations.ts';
-import { eventText } from '../../../runtime/introspection/labels.ts';
-import { stateText } from '../../../runtime/plain-data.ts';
-import { isUsageError } from '../../../util/usage.ts';
+import { eventText } from '../../../core/runtime/introspection/labels.ts';
+import { stateText } from '../../../core/runtime/plain-data.ts';
+import { isUsageError } from '../../../core/util/usage.ts';
 import { knowsEvent } from '../../actors/model/actor-types.ts';
 import {
   explainEvent,

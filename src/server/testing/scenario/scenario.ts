@@ -1,9 +1,9 @@
 import type { AnyEventObject, AnyStateMachine, EmittedFrom, EventFromLogic, SnapshotFrom } from 'xstate';
-import type { Claim } from '../../../maelstrom/protocol/properties.ts';
-import { type Exported, isNamed, listStates } from '../../../runtime/introspection/machines.ts';
-import { LAST_BUILD } from '../../../testing/faults/deploy.ts';
-import { createFailure, findExamples } from '../../../testing/paths/events.ts';
-import { inWords, refuseUnknownOptions, UsageError } from '../../../util/usage.ts';
+import type { Claim } from '../../../core/maelstrom/protocol/properties.ts';
+import { type Exported, isNamed, listStates } from '../../../core/runtime/introspection/machines.ts';
+import { inWords, refuseUnknownOptions, UsageError } from '../../../core/util/usage.ts';
+import { LAST_BUILD } from '../../../tools/faults/deploy.ts';
+import { createFailure, findExamples } from '../../../tools/paths/events.ts';
 import { ActorTypes, listMachines } from '../../actors/model/actor-types.ts';
 import type { Environment, InvocationResult } from '../../actors/model/environment.ts';
 import { type ChildRecord, nameOf } from '../../actors/model/record.ts';

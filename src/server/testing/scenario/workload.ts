@@ -1,7 +1,7 @@
 import { ERROR } from '../../../../machines/error-codes.ts';
 import { fromJson, type Json } from '../../../../machines/json.ts';
-import { errorOutcome } from '../../../testing/workloads/maelstrom.ts';
-import { anything, index, type ReplyShapes } from '../../../testing/workloads/replies.ts';
+import { errorOutcome } from '../../../tools/workloads/maelstrom.ts';
+import { anything, index, type ReplyShapes } from '../../../tools/workloads/replies.ts';
 import {
   type Call,
   type CallOutcome,
@@ -10,7 +10,7 @@ import {
   draw,
   type Reply,
   type Workload,
-} from '../../../testing/workloads/workload.ts';
+} from '../../../tools/workloads/workload.ts';
 import { listEventTypes } from '../../actors/model/actor-types.ts';
 import { splitName } from '../../actors/model/record.ts';
 import { plainText } from '../../actors/model/values.ts';

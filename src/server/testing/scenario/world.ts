@@ -1,8 +1,8 @@
 import type { AnyEventObject, AnyMachineSnapshot, AnyStateNode } from 'xstate';
 import { fromJson } from '../../../../machines/json.ts';
-import { listStates } from '../../../runtime/introspection/machines.ts';
-import { SIMULATED_FAILURE } from '../../../testing/paths/events.ts';
-import { inWords, UsageError } from '../../../util/usage.ts';
+import { listStates } from '../../../core/runtime/introspection/machines.ts';
+import { inWords, UsageError } from '../../../core/util/usage.ts';
+import { SIMULATED_FAILURE } from '../../../tools/paths/events.ts';
 import type { ActorType } from '../../actors/model/actor-types.ts';
 import { parseDetails, parseValue, restingStateOf, splitName } from '../../actors/model/record.ts';
 import { resolveNodes, snapshotOf } from '../../actors/model/xstate-internals.ts';

@@ -1,8 +1,8 @@
 import { fromJson, type Json, withoutTypes } from '../../../../machines/json.ts';
-import type { ReplicatedState } from '../../../replica/raft/index.ts';
-import type { SimulatedHost } from '../../../testing/simulator/host.ts';
-import { type Schedule, simulatedTimers } from '../../../testing/simulator/schedule.ts';
-import type { Prng } from '../../../util/prng.ts';
+import type { ReplicatedState } from '../../../core/replica/raft/index.ts';
+import type { Prng } from '../../../core/util/prng.ts';
+import type { SimulatedHost } from '../../../tools/simulator/host.ts';
+import { type Schedule, simulatedTimers } from '../../../tools/simulator/schedule.ts';
 import { asEvents, ChangeStreams, type EventSink } from '../../http/change-streams.ts';
 import { ClusterNode } from '../../stores/raft/node.ts';
 import type { Watched } from '../scenario/checker.ts';

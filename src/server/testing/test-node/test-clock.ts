@@ -1,6 +1,6 @@
 import { AsyncLocalStorage } from 'node:async_hooks';
 import timers from 'node:timers/promises';
-import { createVirtualDate } from '../../../host/virtual-globals.ts';
+import { createVirtualDate } from '../../../core/host/virtual-globals.ts';
 
 /** What a test node needs from the process: a `Date` for its machines, and timers that a test does not fake. */
 

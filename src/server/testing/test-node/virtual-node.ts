@@ -1,9 +1,9 @@
 import { AsyncLocalStorage } from 'node:async_hooks';
-import type { Logger } from '../../../host/log.ts';
-import type { OpenedDisk } from '../../../replica/replica.ts';
-import { PLAIN, SimulatedDrive } from '../../../testing/simulator/drive.ts';
-import { Prng } from '../../../util/prng.ts';
-import { runToEnd } from '../../../util/sliced.ts';
+import type { Logger } from '../../../core/host/log.ts';
+import type { OpenedDisk } from '../../../core/replica/replica.ts';
+import { Prng } from '../../../core/util/prng.ts';
+import { runToEnd } from '../../../core/util/sliced.ts';
+import { PLAIN, SimulatedDrive } from '../../../tools/simulator/drive.ts';
 import { Executor, type Launch } from '../../actors/executor/executor.ts';
 import { launchInProcess } from '../../actors/executor/in-process.ts';
 import { NO_SANDBOX } from '../../actors/executor/ports.ts';

@@ -1,5 +1,5 @@
-import type { Timers } from '../../../runtime/ports.ts';
-import { Schedule, simulatedTimers } from '../../../testing/simulator/schedule.ts';
+import type { Timers } from '../../../core/runtime/ports.ts';
+import { Schedule, simulatedTimers } from '../../../tools/simulator/schedule.ts';
 import { awaitRealTurn } from './test-clock.ts';
 
 /** The timers that a machine asks for: back-offs (`invocations.ts`) and timeouts (`executor/attempts.ts`). */

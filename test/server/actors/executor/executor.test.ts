@@ -23,7 +23,7 @@ import { listInvocations, parseDetails } from '../../../../src/server/actors/mod
 import { MAX_COUNTED_ATTEMPTS } from '../../../../src/server/actors/owner/attempts.ts';
 import { CulpritSearch } from '../../../../src/server/actors/owner/culprit-search.ts';
 import type { TimeAccount } from '../../../../src/server/actors/step/live-actor.ts';
-import { Schedule, simulatedTimers } from '../../../../src/testing/simulator/schedule.ts';
+import { Schedule, simulatedTimers } from '../../../../src/tools/simulator/schedule.ts';
 import { SOAK } from '../../../support/more.ts';
 import { MemoryOwner, tickingClock } from '../memory-owner.ts';
 

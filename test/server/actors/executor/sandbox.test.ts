@@ -4,7 +4,7 @@ import { expect, it } from 'vitest';
 /** A program imports these only if it uses them, because each takes time to load. */
 const MODULES = {
   invariant: './machines/assert.ts',
-  ChartActor: './src/runtime/chart-actor.ts',
+  ChartActor: './src/core/runtime/chart-actor.ts',
   LiveActor: './src/server/actors/step/live-actor.ts',
 };
 

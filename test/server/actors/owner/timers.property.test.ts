@@ -3,7 +3,7 @@ import fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { assign, createMachine } from 'xstate';
 import { TimerPoller } from '../../../../src/server/actors/owner/timers.ts';
-import { Schedule, simulatedTimers } from '../../../../src/testing/simulator/schedule.ts';
+import { Schedule, simulatedTimers } from '../../../../src/tools/simulator/schedule.ts';
 import { MORE } from '../../../support/more.ts';
 import { MemoryOwner } from '../memory-owner.ts';
 

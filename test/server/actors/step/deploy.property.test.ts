@@ -1,11 +1,11 @@
 import { expect, it } from 'vitest';
 import { createMachine, sendTo } from 'xstate';
+import { Prng } from '../../../../src/core/util/prng.ts';
 import { ActorTypes } from '../../../../src/server/actors/model/actor-types.ts';
 import { parseDetails } from '../../../../src/server/actors/model/record.ts';
 import { explainUnknown, show } from '../../../../src/server/actors/step/step.ts';
 import { STILL } from '../../../../src/server/testing/scenario/world.ts';
 import type { ActorRow } from '../../../../src/server/wire/actor-changes.ts';
-import { Prng } from '../../../../src/util/prng.ts';
 import { MORE, SOAK } from '../../../support/more.ts';
 import { MemoryOwner } from '../memory-owner.ts';
 import {

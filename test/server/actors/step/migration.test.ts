@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { type AnyStateMachine, assign, fromPromise, raise, setup, spawnChild } from 'xstate';
-import { MODULE_MACHINES } from '../../../../src/runtime/introspection/machines.ts';
+import { MODULE_MACHINES } from '../../../../src/core/runtime/introspection/machines.ts';
 import { ActorTypes } from '../../../../src/server/actors/model/actor-types.ts';
 import { isLaterVersion } from '../../../../src/server/actors/model/migration.ts';
 import { parseDetails } from '../../../../src/server/actors/model/record.ts';

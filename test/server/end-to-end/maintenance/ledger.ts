@@ -1,6 +1,6 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { connect } from '../../../../src/client/index.ts';
-import type { Prng } from '../../../../src/util/prng.ts';
+import type { Prng } from '../../../../src/core/util/prng.ts';
 import { type Answer, askPlainly } from '../../plain-request.ts';
 
 const WRITERS = 3;

@@ -3,7 +3,7 @@ import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { expect } from 'vitest';
-import { Prng } from '../../../../src/util/prng.ts';
+import { Prng } from '../../../../src/core/util/prng.ts';
 import { BUNDLE } from '../../../end-to-end/node-process.ts';
 import type { Answer } from '../../plain-request.ts';
 import { ServedCluster } from '../../served-cluster.ts';

@@ -2,8 +2,9 @@ import fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { MAX_COUNT } from '../../../../machines/register/owner.ts';
 import { type ClockToken, MAX_ISSUED_LENGTH, parseToken } from '../../../../machines/session/token.ts';
-import { ClusterMetadata, createMetadata } from '../../../../src/replica/gossip/cluster-metadata.ts';
-import { MAX_ACTORS } from '../../../../src/replica/gossip/siblings-limit.ts';
+import { ClusterMetadata, createMetadata } from '../../../../src/core/replica/gossip/cluster-metadata.ts';
+import { MAX_ACTORS } from '../../../../src/core/replica/gossip/siblings-limit.ts';
+import { Prng } from '../../../../src/core/util/prng.ts';
 import {
   decodeContext,
   encodeContext,
@@ -11,7 +12,6 @@ import {
 } from '../../../../src/server/stores/conflict/contexts.ts';
 import { Signer } from '../../../../src/server/stores/conflict/signer.ts';
 import { encodeToken, eventsOf, verifyEvent } from '../../../../src/server/stores/conflict/tokens.ts';
-import { Prng } from '../../../../src/util/prng.ts';
 import { MORE } from '../../../support/more.ts';
 
 /** The scope of a node with one key. It has met its cluster if `id` is the name of that key. */

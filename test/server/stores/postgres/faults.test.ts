@@ -7,7 +7,7 @@ import {
   checkLinearizability,
   type HistoryEvent,
   PRECONDITION_FAILED,
-} from '../../../../src/testing/histories/index.ts';
+} from '../../../../src/tools/histories/index.ts';
 import { BUNDLE } from '../../../end-to-end/node-process.ts';
 import { MORE, SOAK } from '../../../support/more.ts';
 import { freePorts } from '../../../support/ports.ts';

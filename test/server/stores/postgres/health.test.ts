@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { FORMAT } from '../../../../src/wire/format.ts';
+import { FORMAT } from '../../../../src/core/wire/format.ts';
 import { hasPostgres } from '../../../support/postgres.ts';
 import { PATIENT, workers } from './workers.ts';
 

@@ -9,6 +9,7 @@ import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { type AnyEventObject, createMachine, fromCallback, sendTo } from 'xstate';
 import { ERROR } from '../../../../machines/error-codes.ts';
 import { connect } from '../../../../src/client/index.ts';
+import { FORMAT } from '../../../../src/core/wire/format.ts';
 import type { ReplyCallback } from '../../../../src/server/actors/owner/idempotency.ts';
 import { Owner } from '../../../../src/server/actors/owner/owner.ts';
 import { buildDeployError } from '../../../../src/server/actors/owner/reads.ts';
@@ -20,7 +21,6 @@ import { fromText, partitionOf, toText } from '../../../../src/server/stores/pos
 import { SEPARATOR } from '../../../../src/server/stores/postgres/schema.ts';
 import { PostgresStore } from '../../../../src/server/stores/postgres/store.ts';
 import type { WorkerEvent } from '../../../../src/server/stores/postgres/worker.ts';
-import { FORMAT } from '../../../../src/wire/format.ts';
 import { SOAK } from '../../../support/more.ts';
 import { hasPgBouncer, hasPostgres, newSchema, startPgBouncer, sweep } from '../../../support/postgres.ts';
 import { editText, textEdit } from '../../../support/text-edits.ts';

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { FORMAT } from '../../../../src/wire/format.ts';
+import { FORMAT } from '../../../../src/core/wire/format.ts';
 import { hasPostgres, newSchema } from '../../../support/postgres.ts';
 import { connected, PATIENT, workers, write } from './workers.ts';
 

@@ -3,9 +3,9 @@ import {
   changeMembers,
   fetchMembers,
   transferLeadership,
-} from '../../../../src/replica/membership-changes.ts';
+} from '../../../../src/core/replica/membership-changes.ts';
 import { httpTransport, identifyStore } from '../../../../src/server/stores/raft/admin-transport.ts';
-import { startServer, type TestServer } from '../../../server/test-server.ts';
+import { startServer, type TestServer } from '../../test-server.ts';
 
 describe('admin requests over HTTP', () => {
   let server: TestServer;

@@ -4,8 +4,8 @@ import { ERROR } from '../../../../machines/error-codes.ts';
 import { backupPages, MAX_ITEMS_PER_ABORT } from '../../../../src/server/stores/raft/state/backup.ts';
 import type { BackupRecord } from '../../../../src/server/wire/backup.ts';
 import type { RestoreOperation } from '../../../../src/server/wire/operations.ts';
-import { RaftCluster } from '../../stores/raft/raft-cluster.ts';
 import { servedStateOf } from '../../support/served-state.ts';
+import { RaftCluster } from './raft-cluster.ts';
 
 const machine = createMachine({
   initial: 'a',

@@ -5,14 +5,14 @@
 
 import { afterEach, expect, it, vi } from 'vitest';
 import { rangeOfKey } from '../../../../machines/register/values.ts';
-import { monotonicMs, NamedTimers, wallMs } from '../../../../src/host/clock.ts';
+import { monotonicMs, NamedTimers, wallMs } from '../../../../src/core/host/clock.ts';
+import { Prng } from '../../../../src/core/util/prng.ts';
 import { ActorTypes } from '../../../../src/server/actors/model/actor-types.ts';
 import { awaitReadable } from '../../../../src/server/routes/raft-requests.ts';
 import { NetworkNode } from '../../../../src/server/stores/raft/network-node.ts';
 import { SimulatedExecutor } from '../../../../src/server/testing/simulator/executor.ts';
 import { NO_PEERS, type TransportMessage } from '../../../../src/server/transport/peer-transport.ts';
-import { CHECKED, SimulatedDrive } from '../../../../src/testing/simulator/drive.ts';
-import { Prng } from '../../../../src/util/prng.ts';
+import { CHECKED, SimulatedDrive } from '../../../../src/tools/simulator/drive.ts';
 
 const IDS = ['n1', 'n2', 'n3'];
 const TYPES = new ActorTypes([]);

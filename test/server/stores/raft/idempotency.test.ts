@@ -2,7 +2,8 @@ import { expect, it } from 'vitest';
 import { assign, createMachine } from 'xstate';
 import { ERROR } from '../../../../machines/error-codes.ts';
 import type { JsonText } from '../../../../machines/json.ts';
-import { StateItems } from '../../../../src/replica/raft/state-items.ts';
+import { StateItems } from '../../../../src/core/replica/raft/state-items.ts';
+import { runToEnd } from '../../../../src/core/util/sliced.ts';
 import { KeyStore } from '../../../../src/server/stores/raft/keys/key-store.ts';
 import { ActorTables } from '../../../../src/server/stores/raft/state/actor-tables.ts';
 import {
@@ -11,9 +12,8 @@ import {
   MAX_SWEPT_CLIENTS,
   REQUESTS_PREFIX,
 } from '../../../../src/server/stores/raft/state/idempotency.ts';
-import { runToEnd } from '../../../../src/util/sliced.ts';
-import { RaftCluster } from '../../stores/raft/raft-cluster.ts';
 import { servedStateOf } from '../../support/served-state.ts';
+import { RaftCluster } from './raft-cluster.ts';
 
 const once = (clientId: string) => ({ clientId, number: 0, ackedBelow: 0 });
 

@@ -1,12 +1,12 @@
 import { describe, expect, it, vi } from 'vitest';
 import { ERROR } from '../../../../machines/error-codes.ts';
 import type { Entry } from '../../../../machines/raft/events.ts';
+import { runToEnd } from '../../../../src/core/util/sliced.ts';
 import type { StoreResponse } from '../../../../src/server/actors/actor-service.ts';
 import { LeaseTimer, MAX_OPEN_EXPIRIES } from '../../../../src/server/stores/raft/lease-timer.ts';
 import { planRecovery } from '../../../../src/server/stores/raft/state/recovery-plan.ts';
 import type { ServedReplica } from '../../../../src/server/stores/raft/state/served-state.ts';
 import type { LeaseOperation, RenewLeasesOperation } from '../../../../src/server/wire/operations.ts';
-import { runToEnd } from '../../../../src/util/sliced.ts';
 import { SOAK } from '../../../support/more.ts';
 import { createServerState } from '../../support/served-state.ts';
 

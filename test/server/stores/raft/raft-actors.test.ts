@@ -2,7 +2,7 @@ import { describe, expect, it, vi } from 'vitest';
 import { assign, createMachine } from 'xstate';
 import { ChangeHistory } from '../../../../src/server/stores/raft/change-history.ts';
 import type { ClusterNode } from '../../../../src/server/stores/raft/node.ts';
-import type { SimulatedHost } from '../../../../src/testing/simulator/host.ts';
+import type { SimulatedHost } from '../../../../src/tools/simulator/host.ts';
 import { RaftCluster } from './raft-cluster.ts';
 
 /** A counter that adds `by`, and notes each node that runs its action. */

@@ -1,15 +1,15 @@
 import type { AnyStateMachine } from 'xstate';
 import type { RaftSettings } from '../../../../machines/raft/settings.ts';
-import type { ReplicaOptions } from '../../../../src/replica/replica.ts';
+import type { ReplicaOptions } from '../../../../src/core/replica/replica.ts';
+import { Prng } from '../../../../src/core/util/prng.ts';
 import type { StoreResponse } from '../../../../src/server/actors/actor-service.ts';
 import { ActorTypes } from '../../../../src/server/actors/model/actor-types.ts';
 import { ClusterNode } from '../../../../src/server/stores/raft/node.ts';
 import { simulatedCore } from '../../../../src/server/testing/simulator/actor-run.ts';
 import { actorProtocol } from '../../../../src/server/wire/actor-messages.ts';
 import type { ClientOperation, IdempotencyKey } from '../../../../src/server/wire/operations.ts';
-import { SimulatedHost } from '../../../../src/testing/simulator/host.ts';
-import { Schedule } from '../../../../src/testing/simulator/schedule.ts';
-import { Prng } from '../../../../src/util/prng.ts';
+import { SimulatedHost } from '../../../../src/tools/simulator/host.ts';
+import { Schedule } from '../../../../src/tools/simulator/schedule.ts';
 import { servedStateOf } from '../../support/served-state.ts';
 
 const NAMES = ['n1', 'n2', 'n3'];

@@ -1,13 +1,13 @@
 import { expect, it } from 'vitest';
 import { membershipOf } from '../../../../machines/raft/membership.ts';
-import { StateItems } from '../../../../src/replica/raft/state-items.ts';
+import { StateItems } from '../../../../src/core/replica/raft/state-items.ts';
 import {
   isOutvoted,
   SCRUB_INTERVAL_MS,
   Scrubber,
   type ScrubResult,
 } from '../../../../src/server/stores/raft/scrubber.ts';
-import { Schedule, simulatedTimers } from '../../../../src/testing/simulator/schedule.ts';
+import { Schedule, simulatedTimers } from '../../../../src/tools/simulator/schedule.ts';
 
 it('scrubs repeat, and each sees the state at its own index', () => {
   const schedule = new Schedule();

@@ -1,8 +1,8 @@
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { createMachine, fromCallback } from 'xstate';
+import { runToEnd, SLICE_BUDGET } from '../../../../src/core/util/sliced.ts';
 import type { ClusterNode } from '../../../../src/server/stores/raft/node.ts';
 import { ActorTables } from '../../../../src/server/stores/raft/state/actor-tables.ts';
-import { runToEnd, SLICE_BUDGET } from '../../../../src/util/sliced.ts';
 import { RaftCluster } from './raft-cluster.ts';
 
 async function start(onInvoke = () => {}): Promise<RaftCluster> {

@@ -9,7 +9,7 @@ import {
   type Watched,
 } from '../../../../src/server/testing/scenario/checker.ts';
 import type { StepLogEntry } from '../../../../src/server/testing/scenario/replay.ts';
-import type { HistoryEvent } from '../../../../src/testing/histories/history.ts';
+import type { HistoryEvent } from '../../../../src/tools/histories/history.ts';
 import { CALM, simulateActors } from './simulate.ts';
 
 /** Each test spoils one thing in the history of a correct run. */

@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { afterAll, expect, it } from 'vitest';
-import { simCommand } from '../../../../src/cli/sim.ts';
+import { simCommand } from '../../../../src/tools/cli/sim.ts';
 import { BUNDLE } from '../../../end-to-end/node-process.ts';
 import { runCommand, withServer } from '../../../support/command.ts';
 import { SOAK } from '../../../support/more.ts';

@@ -1,11 +1,11 @@
 import { expect, it } from 'vitest';
 import { type AnyStateMachine, assign, createMachine, sendTo } from 'xstate';
-import { eventually, sometimes } from '../../../../src/maelstrom/protocol/properties.ts';
+import { eventually, sometimes } from '../../../../src/core/maelstrom/protocol/properties.ts';
 import { scenario } from '../../../../src/server/testing/scenario/model.ts';
-import { check } from '../../../../src/testing/model-check/check.ts';
-import { formatTrace, splitComposedActor } from '../../../../src/testing/model-check/counterexample.ts';
-import { searchLiveness } from '../../../../src/testing/model-check/liveness.ts';
-import type { Model } from '../../../../src/testing/model-check/model.ts';
+import { check } from '../../../../src/tools/model-check/check.ts';
+import { formatTrace, splitComposedActor } from '../../../../src/tools/model-check/counterexample.ts';
+import { searchLiveness } from '../../../../src/tools/model-check/liveness.ts';
+import type { Model } from '../../../../src/tools/model-check/model.ts';
 
 const receiver = createMachine({ id: 'receiver', initial: 'a', states: { a: { on: { X: 'b' } }, b: {} } });
 

@@ -1,6 +1,6 @@
 import { Scenario, type ScenarioOptions } from '../../../../src/server/testing/scenario/scenario.ts';
 import { ActorRun } from '../../../../src/server/testing/simulator/actor-run.ts';
-import { optionsFor, RUN_OPTIONS, readFixed } from '../../../../src/testing/simulator/read-options.ts';
+import { optionsFor, RUN_OPTIONS, readFixed } from '../../../../src/tools/simulator/read-options.ts';
 import { SOAK } from '../../../support/more.ts';
 
 /** A short run of three nodes without faults. */

@@ -1,8 +1,8 @@
 import { afterEach, expect, it, vi } from 'vitest';
 import type { leaseMachine } from '../../../../machines/server/lease.machine.ts';
-import { KeyRegisters } from '../../../../src/replica/raft/registers/key-registers.ts';
-import { StateItems } from '../../../../src/replica/raft/state-items.ts';
-import { createStepper } from '../../../../src/runtime/step.ts';
+import { KeyRegisters } from '../../../../src/core/replica/raft/registers/key-registers.ts';
+import { StateItems } from '../../../../src/core/replica/raft/state-items.ts';
+import { createStepper } from '../../../../src/core/runtime/step.ts';
 import { KeyHistory } from '../../../../src/server/stores/raft/keys/history.ts';
 import { KeyStore } from '../../../../src/server/stores/raft/keys/key-store.ts';
 import { LeaseClock } from '../../../../src/server/stores/raft/keys/lease-clock.ts';
@@ -12,7 +12,7 @@ import { createHastyLease, EARLY_LEASES } from '../../../support/lease-mutants.t
 import { MORE, soakOnly } from '../../../support/more.ts';
 import { KeyRun } from './key-run.ts';
 
-/** `MORE=500 npx vitest run test/testing/simulator/key-run` runs 5,000 seeds. */
+/** `MORE=500 npx vitest run test/tools/simulator/key-run` runs 5,000 seeds. */
 const GROUP = 10;
 const seedsFrom = (first: number, length: number) => Array.from({ length }, (_, i) => first + i);
 

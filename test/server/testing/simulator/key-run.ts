@@ -3,11 +3,12 @@ import { isDefinite } from '../../../../machines/error-codes.ts';
 import type { Json } from '../../../../machines/json.ts';
 import { type KeyValue, rangeOfKey, rangeOfPrefix } from '../../../../machines/register/values.ts';
 import { awaitTurn } from '../../../../src/client/lock.ts';
-import { yieldToEventLoop } from '../../../../src/host/clock.ts';
-import { INLINE_BYTES } from '../../../../src/replica/raft/registers/key-items.ts';
-import { unlessCorrupt } from '../../../../src/replica/raft/state-items.ts';
-import type { ActorStep } from '../../../../src/runtime/chart-actor.ts';
-import type { Timers } from '../../../../src/runtime/ports.ts';
+import { yieldToEventLoop } from '../../../../src/core/host/clock.ts';
+import { INLINE_BYTES } from '../../../../src/core/replica/raft/registers/key-items.ts';
+import { unlessCorrupt } from '../../../../src/core/replica/raft/state-items.ts';
+import type { ActorStep } from '../../../../src/core/runtime/chart-actor.ts';
+import type { Timers } from '../../../../src/core/runtime/ports.ts';
+import { advance, runToEnd } from '../../../../src/core/util/sliced.ts';
 import type { StoreResponse } from '../../../../src/server/actors/actor-service.ts';
 import { ActorTypes } from '../../../../src/server/actors/model/actor-types.ts';
 import { awaitReadable } from '../../../../src/server/routes/raft-requests.ts';
@@ -24,15 +25,14 @@ import {
   type TransactionStep,
   transactionOf,
 } from '../../../../src/server/wire/transactions.ts';
-import type { EventType, HistoryEvent } from '../../../../src/testing/histories/history.ts';
-import { checkTransactions } from '../../../../src/testing/histories/transactions/check.ts';
-import type { SimulatedHost } from '../../../../src/testing/simulator/host.ts';
-import { drawOptions } from '../../../../src/testing/simulator/options.ts';
-import { type Phase, until } from '../../../../src/testing/simulator/run.ts';
-import { LogRun } from '../../../../src/testing/simulator/stores/log-run.ts';
-import { WORKLOADS } from '../../../../src/testing/workloads/index.ts';
-import type { Workload } from '../../../../src/testing/workloads/workload.ts';
-import { advance, runToEnd } from '../../../../src/util/sliced.ts';
+import type { EventType, HistoryEvent } from '../../../../src/tools/histories/history.ts';
+import { checkTransactions } from '../../../../src/tools/histories/transactions/check.ts';
+import type { SimulatedHost } from '../../../../src/tools/simulator/host.ts';
+import { drawOptions } from '../../../../src/tools/simulator/options.ts';
+import { type Phase, until } from '../../../../src/tools/simulator/run.ts';
+import { LogRun } from '../../../../src/tools/simulator/stores/log-run.ts';
+import { WORKLOADS } from '../../../../src/tools/workloads/index.ts';
+import type { Workload } from '../../../../src/tools/workloads/workload.ts';
 import {
   checkLeases,
   checkListing,

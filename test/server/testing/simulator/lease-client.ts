@@ -1,7 +1,8 @@
 import type { Subscription } from 'rxjs';
 import { invariant } from '../../../../machines/assert.ts';
 import { type KeyValue, rangeOfPrefix } from '../../../../machines/register/values.ts';
-import { unlessCorrupt } from '../../../../src/replica/raft/index.ts';
+import { unlessCorrupt } from '../../../../src/core/replica/raft/index.ts';
+import type { Prng } from '../../../../src/core/util/prng.ts';
 import type { StoreResponse } from '../../../../src/server/actors/actor-service.ts';
 import { observeContact } from '../../../../src/server/http/change-streams.ts';
 import { LIMITS } from '../../../../src/server/http/limits.ts';
@@ -10,8 +11,7 @@ import type { NetworkNode } from '../../../../src/server/stores/raft/network-nod
 import { findStreamObstacle } from '../../../../src/server/stores/raft/readiness.ts';
 import type { ClientOperation } from '../../../../src/server/wire/operations.ts';
 import { transactionOf } from '../../../../src/server/wire/transactions.ts';
-import { type Schedule, simulatedTimers } from '../../../../src/testing/simulator/schedule.ts';
-import type { Prng } from '../../../../src/util/prng.ts';
+import { type Schedule, simulatedTimers } from '../../../../src/tools/simulator/schedule.ts';
 
 const PREFIX = 'client/';
 const LOCK = `${PREFIX}lock/`;

@@ -1,10 +1,5 @@
-import type {
-  Fault,
-  FaultyCluster,
-  FaultyNode,
-  InjectedFault,
-} from '../../../../src/testing/faults/fault.ts';
-import { restart } from '../../../../src/testing/faults/kill.ts';
+import type { Fault, FaultyCluster, FaultyNode, InjectedFault } from '../../../../src/tools/faults/fault.ts';
+import { restart } from '../../../../src/tools/faults/kill.ts';
 
 /**
  * Faults of one member of `actorum serve` beside a healthy majority. They last longer than the seconds that such a node

@@ -7,8 +7,10 @@ import { afterEach, expect, it, vi } from 'vitest';
 import { createMachine } from 'xstate';
 import { bytesOf, isEvicted } from '../../../../machines/raft/log.ts';
 import { rangeOfPrefix } from '../../../../machines/register/values.ts';
-import { monotonicMs, NamedTimers, wallMs } from '../../../../src/host/clock.ts';
-import { hashState } from '../../../../src/replica/raft/state-hash.ts';
+import { monotonicMs, NamedTimers, wallMs } from '../../../../src/core/host/clock.ts';
+import { hashState } from '../../../../src/core/replica/raft/state-hash.ts';
+import { Prng } from '../../../../src/core/util/prng.ts';
+import { runToEnd } from '../../../../src/core/util/sliced.ts';
 import type { StoreResponse } from '../../../../src/server/actors/actor-service.ts';
 import { ActorTypes } from '../../../../src/server/actors/model/actor-types.ts';
 import { NetworkNode } from '../../../../src/server/stores/raft/network-node.ts';
@@ -18,9 +20,7 @@ import type { TransportMessage } from '../../../../src/server/transport/peer-tra
 import { NO_PEERS } from '../../../../src/server/transport/peer-transport.ts';
 import type { ClientOperation } from '../../../../src/server/wire/operations.ts';
 import { type TransactionStep, transactionOf } from '../../../../src/server/wire/transactions.ts';
-import { CHECKED, SimulatedDrive } from '../../../../src/testing/simulator/drive.ts';
-import { Prng } from '../../../../src/util/prng.ts';
-import { runToEnd } from '../../../../src/util/sliced.ts';
+import { CHECKED, SimulatedDrive } from '../../../../src/tools/simulator/drive.ts';
 import { MORE, SOAK } from '../../../support/more.ts';
 
 const order = createMachine({

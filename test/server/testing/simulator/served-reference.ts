@@ -1,12 +1,12 @@
 import type { Json } from '../../../../machines/json.ts';
-import { nameOfKey } from '../../../../src/replica/raft/registers/index.ts';
+import { nameOfKey } from '../../../../src/core/replica/raft/registers/index.ts';
 import type {
   LeaseOperation,
   LoggedOperation,
   RenewLeasesOperation,
 } from '../../../../src/server/wire/operations.ts';
 import type { KeyTransaction } from '../../../../src/server/wire/transactions.ts';
-import { ReferenceState } from '../../../../src/testing/simulator/stores/reference.ts';
+import { ReferenceState } from '../../../../src/tools/simulator/stores/reference.ts';
 
 /** The reference for the keys of `actorum serve`. The checkers of their workloads check actors. */
 export class ServedReferenceState extends ReferenceState {

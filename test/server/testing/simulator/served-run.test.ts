@@ -1,11 +1,11 @@
 import { afterAll, afterEach, beforeAll, expect, it, vi } from 'vitest';
-import { ReadGate } from '../../../../src/replica/raft/read-gate.ts';
+import { ReadGate } from '../../../../src/core/replica/raft/read-gate.ts';
 import { HealthMonitor } from '../../../../src/server/stores/raft/health.ts';
 import { QuorumSpace } from '../../../../src/server/stores/raft/quorum-space.ts';
-import type { Fault } from '../../../../src/testing/faults/fault.ts';
-import { ALL_FAULTS, FAULTS } from '../../../../src/testing/faults/index.ts';
-import { givenOf } from '../../../../src/testing/simulator/options.ts';
-import { optionsFor, readFixed } from '../../../../src/testing/simulator/read-options.ts';
+import type { Fault } from '../../../../src/tools/faults/fault.ts';
+import { ALL_FAULTS, FAULTS } from '../../../../src/tools/faults/index.ts';
+import { givenOf } from '../../../../src/tools/simulator/options.ts';
+import { optionsFor, readFixed } from '../../../../src/tools/simulator/read-options.ts';
 import { MORE, soakOnly } from '../../../support/more.ts';
 import { MEMBER_FAULTS } from './member-faults.ts';
 import { ServedRun } from './served-run.ts';

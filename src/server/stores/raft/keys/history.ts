@@ -6,7 +6,7 @@ import {
   type KeyRange,
   type KeyValue,
 } from '../../../../../machines/register/values.ts';
-import { type ItemReader, type StateItems, walkItems } from '../../../../replica/raft/index.ts';
+import { type ItemReader, type StateItems, walkItems } from '../../../../core/replica/raft/index.ts';
 import {
   BOUNDS_ITEM,
   type BoundsItem,
@@ -14,9 +14,9 @@ import {
   loadKey,
   type ValueId,
   valueSizeOf,
-} from '../../../../replica/raft/registers/index.ts';
-import { runToEnd, type Sliced } from '../../../../util/sliced.ts';
-import { type KeyItem, valueIdOf } from '../../../../wire/key-item.ts';
+} from '../../../../core/replica/raft/registers/index.ts';
+import { runToEnd, type Sliced } from '../../../../core/util/sliced.ts';
+import { type KeyItem, valueIdOf } from '../../../../core/wire/key-item.ts';
 
 /** The size of a served cluster's history. It decides the outcomes of entries, so all nodes must agree on it. */
 export const HISTORY_BYTES = 32 * 1024 * 1024;

@@ -3,7 +3,7 @@ import { invariant } from '../../../../../machines/assert.ts';
 import type { ReadOperation, RegisterOperation } from '../../../../../machines/operations.ts';
 import type { Bytes, KeyRange, KeyState, KeyValue } from '../../../../../machines/register/values.ts';
 import { LEASE_NOT_FOUND } from '../../../../../machines/server/lease.machine.ts';
-import type { ItemReader, StateItems } from '../../../../replica/raft/index.ts';
+import type { ItemReader, StateItems } from '../../../../core/replica/raft/index.ts';
 import {
   KeyRegisters,
   KeyTable,
@@ -11,11 +11,11 @@ import {
   LONG_PAGE,
   nameOfKey,
   stringKeyOf,
-} from '../../../../replica/raft/registers/index.ts';
-import type { ActorStep } from '../../../../runtime/chart-actor.ts';
-import { costOf, runToEnd, type Sliced, Slicer } from '../../../../util/sliced.ts';
-import { bytesToText } from '../../../../wire/key-bytes.ts';
-import { encodeKey, type KeyItem, leaseOf } from '../../../../wire/key-item.ts';
+} from '../../../../core/replica/raft/registers/index.ts';
+import type { ActorStep } from '../../../../core/runtime/chart-actor.ts';
+import { costOf, runToEnd, type Sliced, Slicer } from '../../../../core/util/sliced.ts';
+import { bytesToText } from '../../../../core/wire/key-bytes.ts';
+import { encodeKey, type KeyItem, leaseOf } from '../../../../core/wire/key-item.ts';
 import type {
   CompactOperation,
   KeepAliveOperation,

@@ -5,17 +5,17 @@ import {
   type KeyRange,
   type KeyValue,
 } from '../../../../../machines/register/values.ts';
-import type { ItemReader } from '../../../../replica/raft/index.ts';
+import type { ItemReader } from '../../../../core/replica/raft/index.ts';
 import {
   type KeyEntry,
   loadKey,
   loadValue,
   type PageView,
   peekValue,
-} from '../../../../replica/raft/registers/index.ts';
-import type { Sliced } from '../../../../util/sliced.ts';
-import { merged } from '../../../../util/sorted-map.ts';
-import { decodeKey, type KeyItem, valueIdOf } from '../../../../wire/key-item.ts';
+} from '../../../../core/replica/raft/registers/index.ts';
+import type { Sliced } from '../../../../core/util/sliced.ts';
+import { merged } from '../../../../core/util/sorted-map.ts';
+import { decodeKey, type KeyItem, valueIdOf } from '../../../../core/wire/key-item.ts';
 import type { KeyHistory } from './history.ts';
 
 /** Thrown by a read of a past revision that the history does not have, or has dropped during the read. */

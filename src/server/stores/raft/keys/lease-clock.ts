@@ -1,4 +1,4 @@
-import type { StateItems } from '../../../../replica/raft/index.ts';
+import type { StateItems } from '../../../../core/replica/raft/index.ts';
 import { readLeaseTime, storeLeaseTime } from './lease-items.ts';
 
 /**

@@ -1,4 +1,4 @@
-import type { StateItems } from '../../../../replica/raft/index.ts';
+import type { StateItems } from '../../../../core/replica/raft/index.ts';
 
 /** The items that the replicated state has about all leases together. `LeaseTable` stores the leases themselves. */
 

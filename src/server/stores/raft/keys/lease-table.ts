@@ -1,15 +1,15 @@
 import { invariant } from '../../../../../machines/assert.ts';
 import { ABSENT, type Bytes, rangeOfPrefix } from '../../../../../machines/register/values.ts';
-import type { ItemReader, StateItems } from '../../../../replica/raft/index.ts';
+import type { ItemReader, StateItems } from '../../../../core/replica/raft/index.ts';
 import {
   KeyPages,
   MAX_KEYS_PER_PAGE,
   type PageItem,
   type PageView,
-} from '../../../../replica/raft/registers/index.ts';
-import type { Sliced } from '../../../../util/sliced.ts';
-import { decodeKey, encodeKey, type KeyItem, leaseOf } from '../../../../wire/key-item.ts';
-import { decodeInt64, encodeInt64, INT64_BYTES, PageReader } from '../../../../wire/key-page.ts';
+} from '../../../../core/replica/raft/registers/index.ts';
+import type { Sliced } from '../../../../core/util/sliced.ts';
+import { decodeKey, encodeKey, type KeyItem, leaseOf } from '../../../../core/wire/key-item.ts';
+import { decodeInt64, encodeInt64, INT64_BYTES, PageReader } from '../../../../core/wire/key-page.ts';
 
 /** `dueMs` and `term` are those of the latest grant or renewal in the log. */
 export type StoredLease = {

@@ -6,12 +6,12 @@ import {
   type LeaseEvent,
   leaseMachine,
 } from '../../../../../machines/server/lease.machine.ts';
-import type { StateItems } from '../../../../replica/raft/index.ts';
-import type { PageView } from '../../../../replica/raft/registers/index.ts';
-import { type ActorStep, emit } from '../../../../runtime/chart-actor.ts';
-import { createStepper } from '../../../../runtime/step.ts';
-import { DueQueue } from '../../../../util/due-queue.ts';
-import { costOf, type Sliced } from '../../../../util/sliced.ts';
+import type { StateItems } from '../../../../core/replica/raft/index.ts';
+import type { PageView } from '../../../../core/replica/raft/registers/index.ts';
+import { type ActorStep, emit } from '../../../../core/runtime/chart-actor.ts';
+import { createStepper } from '../../../../core/runtime/step.ts';
+import { DueQueue } from '../../../../core/util/due-queue.ts';
+import { costOf, type Sliced } from '../../../../core/util/sliced.ts';
 import type { LeaseOperation, RenewLeasesOperation, Stamps } from '../../../wire/operations.ts';
 import { DueLeases } from './due-leases.ts';
 import { LeaseClock } from './lease-clock.ts';

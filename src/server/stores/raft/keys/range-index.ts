@@ -1,5 +1,5 @@
 import type { Bytes, KeyRange } from '../../../../../machines/register/values.ts';
-import { fmix32 } from '../../../../util/hash.ts';
+import { fmix32 } from '../../../../core/util/hash.ts';
 
 type TreeNode<T> = {
   readonly item: T;

@@ -13,17 +13,17 @@ import {
   viewOf,
 } from '../../../../../machines/register/values.ts';
 import { LEASE_NOT_FOUND } from '../../../../../machines/server/lease.machine.ts';
-import { estimateSize } from '../../../../replica/raft/index.ts';
+import { estimateSize } from '../../../../core/replica/raft/index.ts';
 import {
   decodeMetadata,
   type KeyEntry,
   type KeyWrite,
   valueSizeOf,
-} from '../../../../replica/raft/registers/index.ts';
-import { isObject } from '../../../../util/containers.ts';
-import { counted } from '../../../../util/format.ts';
-import { costOf, type Sliced } from '../../../../util/sliced.ts';
-import { merged, sortedMap } from '../../../../util/sorted-map.ts';
+} from '../../../../core/replica/raft/registers/index.ts';
+import { isObject } from '../../../../core/util/containers.ts';
+import { counted } from '../../../../core/util/format.ts';
+import { costOf, type Sliced } from '../../../../core/util/sliced.ts';
+import { merged, sortedMap } from '../../../../core/util/sorted-map.ts';
 import {
   decodeKey,
   encodeKey,
@@ -31,7 +31,7 @@ import {
   type KeyItem,
   leaseOf,
   valueIdOf,
-} from '../../../../wire/key-item.ts';
+} from '../../../../core/wire/key-item.ts';
 import { contentToBytes, toPrintable } from '../../../wire/content.ts';
 import type { Outcome } from '../../../wire/operations.ts';
 import {

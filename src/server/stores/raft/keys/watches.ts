@@ -5,9 +5,9 @@ import {
   isSingleKey,
   type KeyRange,
 } from '../../../../../machines/register/values.ts';
-import { estimateSize } from '../../../../replica/raft/index.ts';
-import { isStorageError } from '../../../../storage/storage-error.ts';
-import { costOf, SLICE_BUDGET, type Sliced, Slicer } from '../../../../util/sliced.ts';
+import { estimateSize } from '../../../../core/replica/raft/index.ts';
+import { isStorageError } from '../../../../core/storage/storage-error.ts';
+import { costOf, SLICE_BUDGET, type Sliced, Slicer } from '../../../../core/util/sliced.ts';
 import { type KeyChange, type KeyHistory, partitionPoint } from './history.ts';
 import { RangeIndex } from './range-index.ts';
 

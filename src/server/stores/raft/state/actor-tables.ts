@@ -4,11 +4,11 @@ import {
   type ItemReader,
   type StateItems,
   walkItems,
-} from '../../../../replica/raft/index.ts';
-import type { ScannedItem } from '../../../../runtime/ports.ts';
-import { hash } from '../../../../util/hash.ts';
-import { SLICE_BUDGET, type Sliced } from '../../../../util/sliced.ts';
-import { sortedMap } from '../../../../util/sorted-map.ts';
+} from '../../../../core/replica/raft/index.ts';
+import type { ScannedItem } from '../../../../core/runtime/ports.ts';
+import { hash } from '../../../../core/util/hash.ts';
+import { SLICE_BUDGET, type Sliced } from '../../../../core/util/sliced.ts';
+import { sortedMap } from '../../../../core/util/sorted-map.ts';
 import { fromSortable, toSortable } from '../../../util/sortable.ts';
 import type { ActorChange, ActorRow, ActorSummary, TextDelta } from '../../../wire/actor-changes.ts';
 import { decodeRow, type EncodedRow, encodeRow, encodeStep } from '../../../wire/actor-encoding.ts';

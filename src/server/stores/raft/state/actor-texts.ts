@@ -1,7 +1,7 @@
 import { type JsonText, OMITTED } from '../../../../../machines/json.ts';
-import type { StateItems } from '../../../../replica/raft/index.ts';
-import { createCorruptionError } from '../../../../storage/storage-error.ts';
-import type { Sliced } from '../../../../util/sliced.ts';
+import type { StateItems } from '../../../../core/replica/raft/index.ts';
+import { createCorruptionError } from '../../../../core/storage/storage-error.ts';
+import type { Sliced } from '../../../../core/util/sliced.ts';
 import type { ActorChange, ActorRow, TextDelta } from '../../../wire/actor-changes.ts';
 import { applyDelta, composeDeltas, measureDelta, SHORT_TEXT } from '../../../wire/delta.ts';
 

@@ -9,7 +9,7 @@ import {
   storeRestoreStatus,
   takeExisting,
   walkItems,
-} from '../../../../replica/raft/index.ts';
+} from '../../../../core/replica/raft/index.ts';
 import {
   JSON_KEY_PREFIX,
   keyOfName,
@@ -18,10 +18,10 @@ import {
   PAGE_PREFIX,
   type PageItem,
   STRING_KEY_PREFIX,
-} from '../../../../replica/raft/registers/index.ts';
-import type { Sliced } from '../../../../util/sliced.ts';
-import { encodeKey, type KeyItem } from '../../../../wire/key-item.ts';
-import { PageReader } from '../../../../wire/key-page.ts';
+} from '../../../../core/replica/raft/registers/index.ts';
+import type { Sliced } from '../../../../core/util/sliced.ts';
+import { encodeKey, type KeyItem } from '../../../../core/wire/key-item.ts';
+import { PageReader } from '../../../../core/wire/key-page.ts';
 import type { BackupRecord } from '../../../wire/backup.ts';
 import { fromPrintable, toPrintable } from '../../../wire/content.ts';
 import type { Outcome, RestoreOperation } from '../../../wire/operations.ts';

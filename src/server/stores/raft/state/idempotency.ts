@@ -1,10 +1,15 @@
 import { ERROR } from '../../../../../machines/error-codes.ts';
 import type { Json } from '../../../../../machines/json.ts';
 import { MAX_RESULTS } from '../../../../client/wire/idempotency.ts';
-import { type FrozenItems, hasItem, type StateItems, walkItems } from '../../../../replica/raft/index.ts';
-import { hash } from '../../../../util/hash.ts';
-import type { Sliced } from '../../../../util/sliced.ts';
-import { TransientMap } from '../../../../util/transient-map.ts';
+import {
+  type FrozenItems,
+  hasItem,
+  type StateItems,
+  walkItems,
+} from '../../../../core/replica/raft/index.ts';
+import { hash } from '../../../../core/util/hash.ts';
+import type { Sliced } from '../../../../core/util/sliced.ts';
+import { TransientMap } from '../../../../core/util/transient-map.ts';
 import type { BackupRecord } from '../../../wire/backup.ts';
 import {
   buildReusedKeyError,

@@ -5,8 +5,8 @@ import {
   type StateItems,
   takeExisting,
   walkItems,
-} from '../../../../replica/raft/index.ts';
-import type { Sliced } from '../../../../util/sliced.ts';
+} from '../../../../core/replica/raft/index.ts';
+import type { Sliced } from '../../../../core/util/sliced.ts';
 import { toSortable } from '../../../util/sortable.ts';
 import type { ActorChange, MailboxCounts, MessageQuery, OutboxMessage } from '../../../wire/actor-changes.ts';
 import type { BackupRecord } from '../../../wire/backup.ts';

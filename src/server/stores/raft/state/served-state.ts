@@ -14,10 +14,10 @@ import {
   type RestoreStatus,
   readRestoreStatus,
   StateItems,
-} from '../../../../replica/raft/index.ts';
-import { KEY_TABLE_PREFIXES, type KeyTable } from '../../../../replica/raft/registers/index.ts';
-import type { ActorStep } from '../../../../runtime/chart-actor.ts';
-import type { Sliced } from '../../../../util/sliced.ts';
+} from '../../../../core/replica/raft/index.ts';
+import { KEY_TABLE_PREFIXES, type KeyTable } from '../../../../core/replica/raft/registers/index.ts';
+import type { ActorStep } from '../../../../core/runtime/chart-actor.ts';
+import type { Sliced } from '../../../../core/util/sliced.ts';
 import { outcomeOfChange } from '../../../wire/actor-changes.ts';
 import { type CommitOperation, decodeChange } from '../../../wire/actor-encoding.ts';
 import { hasActorData, hashPayload } from '../../../wire/idempotency.ts';

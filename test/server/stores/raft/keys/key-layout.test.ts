@@ -7,20 +7,20 @@ import {
   rangeOfKey,
   rangeOfPrefix,
 } from '../../../../../machines/register/values.ts';
-import type { PageItem } from '../../../../../src/replica/raft/registers/pages.ts';
-import { hashState } from '../../../../../src/replica/raft/state-hash.ts';
-import { estimateSize, StateItems } from '../../../../../src/replica/raft/state-items.ts';
-import type { SnapshotReader } from '../../../../../src/runtime/ports.ts';
+import type { PageItem } from '../../../../../src/core/replica/raft/registers/pages.ts';
+import { hashState } from '../../../../../src/core/replica/raft/state-hash.ts';
+import { estimateSize, StateItems } from '../../../../../src/core/replica/raft/state-items.ts';
+import type { SnapshotReader } from '../../../../../src/core/runtime/ports.ts';
+import type { DurableDisk } from '../../../../../src/core/storage/durable-disk.ts';
+import { Prng } from '../../../../../src/core/util/prng.ts';
+import { runToEnd, SLICE_BUDGET } from '../../../../../src/core/util/sliced.ts';
+import { encodeRecord } from '../../../../../src/core/wire/key-page.ts';
+import { isStateItem } from '../../../../../src/core/wire/state-items.ts';
 import { KeyStore } from '../../../../../src/server/stores/raft/keys/key-store.ts';
 import { HASHED_PREFIXES } from '../../../../../src/server/stores/raft/state/served-state.ts';
 import type { LoggedOperation, Stamps } from '../../../../../src/server/wire/operations.ts';
 import { SERVED_ITEMS } from '../../../../../src/server/wire/state-items.ts';
 import { type TransactionStep, transactionOf } from '../../../../../src/server/wire/transactions.ts';
-import type { DurableDisk } from '../../../../../src/storage/durable-disk.ts';
-import { Prng } from '../../../../../src/util/prng.ts';
-import { runToEnd, SLICE_BUDGET } from '../../../../../src/util/sliced.ts';
-import { encodeRecord } from '../../../../../src/wire/key-page.ts';
-import { isStateItem } from '../../../../../src/wire/state-items.ts';
 import { CrashEngine } from '../../../../support/crash-engine.ts';
 import { start } from '../../../../support/disk-model.ts';
 import { MORE } from '../../../../support/more.ts';

@@ -7,8 +7,10 @@ import {
   rangeOfKey,
   rangeOfPrefix,
 } from '../../../../../machines/register/values.ts';
-import { INLINE_BYTES } from '../../../../../src/replica/raft/registers/key-items.ts';
-import { StateItems } from '../../../../../src/replica/raft/state-items.ts';
+import { INLINE_BYTES } from '../../../../../src/core/replica/raft/registers/key-items.ts';
+import { StateItems } from '../../../../../src/core/replica/raft/state-items.ts';
+import { VolatileDisk } from '../../../../../src/core/storage/volatile-disk.ts';
+import { advance, runToEnd, type Sliced } from '../../../../../src/core/util/sliced.ts';
 import { HISTORY_BYTES } from '../../../../../src/server/stores/raft/keys/history.ts';
 import { KeyStore } from '../../../../../src/server/stores/raft/keys/key-store.ts';
 import {
@@ -16,8 +18,6 @@ import {
   type TransactionStep,
   transactionOf,
 } from '../../../../../src/server/wire/transactions.ts';
-import { VolatileDisk } from '../../../../../src/storage/volatile-disk.ts';
-import { advance, runToEnd, type Sliced } from '../../../../../src/util/sliced.ts';
 
 const ALL = rangeOfPrefix('');
 const PAGE_KEYS = 4;

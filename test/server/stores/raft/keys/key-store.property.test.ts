@@ -1,18 +1,18 @@
 import fc from 'fast-check';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { type KeyValue, rangeOfKey, rangeOfPrefix } from '../../../../../machines/register/values.ts';
-import { INLINE_BYTES } from '../../../../../src/replica/raft/registers/key-items.ts';
-import { keyOfName, nameOfKey } from '../../../../../src/replica/raft/registers/key-registers.ts';
+import { INLINE_BYTES } from '../../../../../src/core/replica/raft/registers/key-items.ts';
+import { keyOfName, nameOfKey } from '../../../../../src/core/replica/raft/registers/key-registers.ts';
+import { VolatileDisk } from '../../../../../src/core/storage/volatile-disk.ts';
+import { runToEnd } from '../../../../../src/core/util/sliced.ts';
+import { bytesToText, textToBytes } from '../../../../../src/core/wire/key-bytes.ts';
+import { isStateItem } from '../../../../../src/core/wire/state-items.ts';
 import type { KeyChange } from '../../../../../src/server/stores/raft/keys/history.ts';
 import { planRecovery } from '../../../../../src/server/stores/raft/state/recovery-plan.ts';
 import type { LoggedOperation } from '../../../../../src/server/wire/operations.ts';
 import { SERVED_SHAPES } from '../../../../../src/server/wire/served-shapes.ts';
 import { SERVED_ITEMS } from '../../../../../src/server/wire/state-items.ts';
 import { type TransactionStep, transactionOf } from '../../../../../src/server/wire/transactions.ts';
-import { VolatileDisk } from '../../../../../src/storage/volatile-disk.ts';
-import { runToEnd } from '../../../../../src/util/sliced.ts';
-import { bytesToText, textToBytes } from '../../../../../src/wire/key-bytes.ts';
-import { isStateItem } from '../../../../../src/wire/state-items.ts';
 import { MORE } from '../../../../support/more.ts';
 import { createServerState, type ServerState } from '../../../support/served-state.ts';
 

@@ -1,10 +1,10 @@
 import { expect, it } from 'vitest';
-import { StateItems } from '../../../../../src/replica/raft/state-items.ts';
+import { StateItems } from '../../../../../src/core/replica/raft/state-items.ts';
+import { runToEnd } from '../../../../../src/core/util/sliced.ts';
 import { KeyStore } from '../../../../../src/server/stores/raft/keys/key-store.ts';
 import { ActorTables } from '../../../../../src/server/stores/raft/state/actor-tables.ts';
 import { applyRestore, backupPages } from '../../../../../src/server/stores/raft/state/backup.ts';
 import type { RestoreOperation } from '../../../../../src/server/wire/operations.ts';
-import { runToEnd } from '../../../../../src/util/sliced.ts';
 
 /** With so few keys in a page, these leases take many. */
 const KEYS_PER_PAGE = 4;

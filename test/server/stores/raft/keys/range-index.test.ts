@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import { isInRange, type KeyRange } from '../../../../../machines/register/values.ts';
+import { Prng } from '../../../../../src/core/util/prng.ts';
 import { RangeIndex } from '../../../../../src/server/stores/raft/keys/range-index.ts';
-import { Prng } from '../../../../../src/util/prng.ts';
 
 it('the range index finds exactly the ranges that contain a key, while ranges are added and removed (seed 1)', () => {
   const prng = new Prng(1);

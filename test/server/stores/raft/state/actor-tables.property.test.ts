@@ -1,8 +1,10 @@
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
 import type { Json, JsonText } from '../../../../../machines/json.ts';
-import { StateItems } from '../../../../../src/replica/raft/state-items.ts';
-import { readChangedValue, type SnapshotReader } from '../../../../../src/runtime/ports.ts';
+import { StateItems } from '../../../../../src/core/replica/raft/state-items.ts';
+import { readChangedValue, type SnapshotReader } from '../../../../../src/core/runtime/ports.ts';
+import { runToEnd } from '../../../../../src/core/util/sliced.ts';
+import { isStateItem } from '../../../../../src/core/wire/state-items.ts';
 import { ActorTables } from '../../../../../src/server/stores/raft/state/actor-tables.ts';
 import { backupPages } from '../../../../../src/server/stores/raft/state/backup.ts';
 import type { ActorChange, ActorRow } from '../../../../../src/server/wire/actor-changes.ts';
@@ -11,8 +13,6 @@ import type { BackupRecord } from '../../../../../src/server/wire/backup.ts';
 import { diffRows } from '../../../../../src/server/wire/delta.ts';
 import { SERVED_ITEMS } from '../../../../../src/server/wire/state-items.ts';
 import type { HistoryEntry } from '../../../../../src/server/wire/stored-actors.ts';
-import { runToEnd } from '../../../../../src/util/sliced.ts';
-import { isStateItem } from '../../../../../src/wire/state-items.ts';
 import { MORE, SOAK } from '../../../../support/more.ts';
 import { editText, textEdit } from '../../../../support/text-edits.ts';
 

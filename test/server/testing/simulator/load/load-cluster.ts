@@ -1,7 +1,8 @@
 import { createMachine, emit } from 'xstate';
-import { createLogger } from '../../../../../src/host/log.ts';
-import type { NodeOptions } from '../../../../../src/replica/replica.ts';
-import type { Ports } from '../../../../../src/runtime/ports.ts';
+import { createLogger } from '../../../../../src/core/host/log.ts';
+import type { NodeOptions } from '../../../../../src/core/replica/replica.ts';
+import type { Ports } from '../../../../../src/core/runtime/ports.ts';
+import type { Prng } from '../../../../../src/core/util/prng.ts';
 import { Executor } from '../../../../../src/server/actors/executor/executor.ts';
 import { launchInProcess } from '../../../../../src/server/actors/executor/in-process.ts';
 import { NO_SANDBOX } from '../../../../../src/server/actors/executor/ports.ts';
@@ -13,11 +14,10 @@ import type { RaftActors } from '../../../../../src/server/stores/raft/raft-acto
 import { deferTurns } from '../../../../../src/server/testing/simulator/actor-run.ts';
 import { NO_PEERS } from '../../../../../src/server/transport/peer-transport.ts';
 import { servedProtocol } from '../../../../../src/server/wire/served-shapes.ts';
-import { SimulatedHost } from '../../../../../src/testing/simulator/host.ts';
-import { Network } from '../../../../../src/testing/simulator/network.ts';
-import type { Schedule } from '../../../../../src/testing/simulator/schedule.ts';
-import { Trace } from '../../../../../src/testing/simulator/trace.ts';
-import type { Prng } from '../../../../../src/util/prng.ts';
+import { SimulatedHost } from '../../../../../src/tools/simulator/host.ts';
+import { Network } from '../../../../../src/tools/simulator/network.ts';
+import type { Schedule } from '../../../../../src/tools/simulator/schedule.ts';
+import { Trace } from '../../../../../src/tools/simulator/trace.ts';
 import { createNetworkError, Exchange } from './exchange.ts';
 import { LONGEST_STEP_MS, type Scenario, TYPES } from './scenario.ts';
 

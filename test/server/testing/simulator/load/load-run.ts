@@ -1,6 +1,6 @@
 import { type Cluster, connect, RequestFailed } from '../../../../../src/client/index.ts';
-import { Schedule } from '../../../../../src/testing/simulator/schedule.ts';
-import { Prng } from '../../../../../src/util/prng.ts';
+import { Prng } from '../../../../../src/core/util/prng.ts';
+import { Schedule } from '../../../../../src/tools/simulator/schedule.ts';
 import { LoadCluster, type Work } from './load-cluster.ts';
 import { type Program, type Scenario, stepMsOf } from './scenario.ts';
 import { runInVirtualTime } from './virtual-process.ts';

@@ -1,4 +1,4 @@
-import { Prng } from '../../../../../src/util/prng.ts';
+import { Prng } from '../../../../../src/core/util/prng.ts';
 
 export const TYPES = ['order', 'report'] as const;
 export const LONGEST_STEP_MS = 1000;

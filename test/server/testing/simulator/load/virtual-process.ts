@@ -1,7 +1,7 @@
 import { setImmediate as awaitTurn } from 'node:timers/promises';
-import { EPOCH_MS } from '../../../../../src/testing/simulator/host.ts';
-import type { Schedule, Scheduled } from '../../../../../src/testing/simulator/schedule.ts';
-import type { Prng } from '../../../../../src/util/prng.ts';
+import type { Prng } from '../../../../../src/core/util/prng.ts';
+import { EPOCH_MS } from '../../../../../src/tools/simulator/host.ts';
+import type { Schedule, Scheduled } from '../../../../../src/tools/simulator/schedule.ts';
 
 type Timer = { readonly scheduled: Scheduled; unref(): Timer };
 

@@ -1,4 +1,0 @@
-import { listCoreCommands, runProgram } from './program.ts';
-
-/** Runs a command of the core or its tools from the sources, without a build: `npx tsx src/cli/main.ts sim`. */
-runProgram(listCoreCommands());

@@ -1,0 +1,17 @@
+import { fromJson } from '../../../machines/json.ts';
+
+/** Formats an XState state value as text: `paid`, or `shipping.packed` for a nested state. Commas separate regions. */
+export function stateText(value: unknown): string {
+  if (typeof value !== 'object' || value === null) return String(value);
+  return Object.entries(value)
+    .map(([name, inner]) => {
+      const text = stateText(inner);
+      return text === '' ? name : `${name}.${text}`;
+    })
+    .join(', ');
+}
+
+/** A deep copy of JSON data. */
+export function copyOf<const T>(value: T): T {
+  return fromJson(JSON.stringify(value)) as T;
+}

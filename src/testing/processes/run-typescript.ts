@@ -1,7 +1,0 @@
-import { realpathSync } from 'node:fs';
-import { compileAndLoad } from '../../host/loader/index.ts';
-
-/** Runs the TypeScript program that the first argument names, with the remaining arguments. */
-
-process.argv.splice(1, 1);
-await compileAndLoad(realpathSync(process.argv[1]!));

@@ -1,0 +1,72 @@
+import { fmix32, hash } from '../../core/util/hash.ts';
+import { Prng } from '../../core/util/prng.ts';
+import { badLink } from './bad-link.ts';
+import { bitFlip } from './bit-flip.ts';
+import { clockSkew } from './clock-skew.ts';
+import { deploy } from './deploy.ts';
+import { diskFull } from './disk-full.ts';
+import { executorDies, executorHangs } from './executor.ts';
+import { falseMajority } from './false-majority.ts';
+import type { Fault } from './fault.ts';
+import { ioError } from './io-error.ts';
+import { kill } from './kill.ts';
+import { killAll } from './kill-all.ts';
+import { killMinority } from './kill-minority.ts';
+import { leaderChurn } from './leader-churn.ts';
+import { LOAD_FAULTS } from './load.ts';
+import { lostDisk } from './lost-disk.ts';
+import { rollback, rollingReplacement } from './maintenance.ts';
+import { membership } from './membership.ts';
+import { bandwidth, clientLoss, duplicate, late, loss, reorder, veryLate } from './messages.ts';
+import { noSpace } from './no-space.ts';
+import { partition } from './partition.ts';
+import { pause } from './pause.ts';
+import { slowDisk } from './slow-disk.ts';
+import { stuckDisk } from './stuck-disk.ts';
+import { transfer } from './transfer.ts';
+import { TRIGGERED_FAULTS } from './triggered.ts';
+
+/** The faults that fork their PRNGs in this order. A change of this list would change the run of every seed. */
+const FORKING_FAULTS: readonly Fault[] = [
+  kill,
+  killAll,
+  pause,
+  partition,
+  loss,
+  duplicate,
+  reorder,
+  late,
+  badLink,
+  bandwidth,
+  clientLoss,
+  slowDisk,
+  ioError,
+  diskFull,
+  bitFlip,
+  lostDisk,
+  clockSkew,
+  transfer,
+  membership,
+  stuckDisk,
+  veryLate,
+  deploy,
+  falseMajority,
+  executorHangs,
+  executorDies,
+  rollingReplacement,
+  rollback,
+  leaderChurn,
+];
+
+/** The faults that derive their PRNGs from their names. A new fault belongs here, and changes only the seeds that draw it. */
+const DERIVING_FAULTS: readonly Fault[] = [noSpace, killMinority];
+
+/** The faults that a seed can draw. */
+export const FAULTS: readonly Fault[] = [...FORKING_FAULTS, ...DERIVING_FAULTS];
+
+export const ALL_FAULTS: readonly Fault[] = [...FAULTS, ...LOAD_FAULTS, ...TRIGGERED_FAULTS];
+
+/** Returns the PRNG of a fault. Call it once for each fault, in the order of `ALL_FAULTS`. */
+export function createFaultPrng(fault: Fault, prng: Prng): Prng {
+  return DERIVING_FAULTS.includes(fault) ? new Prng(fmix32(hash(prng.state, fault.name))) : prng.fork();
+}

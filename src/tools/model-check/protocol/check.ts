@@ -1,0 +1,245 @@
+import { withInstalledGlobals, withoutConsole } from '../../../core/host/virtual-globals.ts';
+import { listClients, type ProtocolDefinition } from '../../../core/maelstrom/protocol/definition.ts';
+import { counted } from '../../../core/util/format.ts';
+import type { ConsistencyModel } from '../../histories/index.ts';
+import {
+  bindToNodes,
+  checkReceivers,
+  countNodes,
+  HistoryNeeded,
+  type ProtocolProperty,
+  requireWorkloadOrProperties,
+} from '../../workloads/user-protocol.ts';
+import type { Progress, SearchOptions } from '../result.ts';
+import { Budget, COSTS } from './budget.ts';
+import { MAX_DRAWS } from './choices.ts';
+import { Constraint, ConstraintRefined } from './constraint.ts';
+import { type Counterexample, followSteps, type ProtocolStep } from './counterexample.ts';
+import { Exploration, LimitsTooNarrow, TooManyCopies } from './exploration.ts';
+import { suggestBound } from './growth.ts';
+import { type ExplorationLimits, ProtocolModel, type SearchStage } from './model.ts';
+import { createCluster, type InternedMessage, nameOfProcess } from './processes.ts';
+import type { ProgressChecker } from './progress-checker.ts';
+import { CutOff, Nondeterminism, Reactions } from './reactions.ts';
+import type { WorkloadChecker } from './workload-checker.ts';
+
+/** The bounds of a search through a user's protocol. */
+export type ProtocolBounds = {
+  /** The number of nodes, which are named n1, n2 and so on. Default: 3 or the counts of the roles, or as many as the requests name. */
+  readonly nodes?: number;
+  /** The number of crashes in one run. Default: 0. */
+  readonly crashes?: number;
+  /** How many timers may fire at each node and each client chart before the faults end. Default: any number. */
+  readonly timeouts?: number;
+  /** How many messages the network loses in one run, whatever `lossy` says. Default: any number if it is lossy. */
+  readonly losses?: number;
+  /** For a workload with transactions: the models that must hold. Default: that of the workload. */
+  readonly consistencyModels?: readonly ConsistencyModel[];
+};
+
+/** The options of `check` for a protocol. */
+export type ProtocolCheckOptions = ProtocolBounds &
+  Pick<SearchOptions, 'maxStates' | 'onProgress'> & {
+    /**
+     * The number of moves to take before liveness is checked in the new states.
+     * @internal
+     */
+    readonly batch?: number;
+    /**
+     * The number of edges that the symbolic search may build for each move of the explicit one.
+     * @internal
+     */
+    readonly edgesPerMove?: number;
+    /**
+     * Makes this check one stage of a search. It then checks only safety.
+     * @internal
+     */
+    readonly createStage?: (reactions: Reactions) => SearchStage;
+  };
+
+export type CheckConclusion =
+  | { readonly type: 'holds' }
+  | { readonly type: 'counterexample'; readonly counterexample: Counterexample }
+  /** A `sometimes` property that never held, or a chart that is not deterministic. */
+  | { readonly type: 'never' | 'nondeterminism'; readonly property: string }
+  /** A `sometimes` property that never held, although it may beyond a bound, or with values that were not sampled. */
+  | { readonly type: 'not found'; readonly property: string }
+  /** `advice` says which bound the search needs, if that is evident. */
+  | { readonly type: 'cut off'; readonly reason: string; readonly advice: string | null };
+
+/** The bound on equal messages in a queue starts low, and doubles while a run reaches it. */
+const COPIES = { first: 3, most: 48 };
+
+/** One check of a protocol. It begins with a small model, and starts again whenever a verdict needs a larger one. */
+export class ProtocolCheck {
+  readonly options: ProtocolCheckOptions;
+  readonly reactions: Reactions;
+  readonly #budget: Budget;
+  #exploration: Exploration;
+  /** Why the search was repeated with room for more copies. */
+  #overflow: CutOff | null = null;
+
+  constructor(definition: ProtocolDefinition, options: ProtocolCheckOptions) {
+    const nodes = Array.from(
+      { length: options.nodes ?? countNodes(definition) },
+      (_, index) => `n${index + 1}`,
+    );
+    const protocol = bindToNodes(definition, nodes);
+    requireWorkloadOrProperties(protocol);
+    checkReceivers(listClients(protocol), nodes);
+    const cluster = createCluster(protocol, nodes, options.consistencyModels);
+    const { crashes = 0, timeouts = Number.POSITIVE_INFINITY, losses = null } = options;
+    this.options = options;
+    this.#budget = new Budget(options, () => options.onProgress?.(this.progress) === true);
+    this.reactions = new Reactions(cluster, (isNew) =>
+      this.#budget.spend(isNew ? COSTS.newStep : COSTS.knownStep),
+    );
+    const stage = options.createStage?.(this.reactions) ?? null;
+    this.#exploration = this.#createExploration({
+      crashes,
+      timeouts,
+      hasExtraTimeouts: protocol.network.synchronous,
+      losses,
+      copies: Math.max(COPIES.first, (Number.isFinite(timeouts) ? timeouts : 0) + 1, (losses ?? 0) + 1),
+      restarts: protocol.network.synchronous || stage !== null ? 'later' : 'at once',
+      constraint: (protocol.assuming ?? protocol.within) && new Constraint(cluster),
+      isHistoryVisible: stage !== null,
+      stage,
+    });
+  }
+
+  get model(): ProtocolModel {
+    return this.#exploration.model;
+  }
+
+  get workloadChecker(): WorkloadChecker {
+    return this.#exploration.workloadChecker;
+  }
+
+  get progressCheckers(): readonly ProgressChecker[] {
+    return this.#exploration.progressCheckers;
+  }
+
+  /** The liveness properties that were false in some state. */
+  get exercised(): ReadonlySet<ProtocolProperty> {
+    return this.#exploration.exercised;
+  }
+
+  /** The liveness properties for which some run without faults has stayed inside the assumption. */
+  get decided(): ReadonlySet<ProtocolProperty> {
+    return this.#exploration.decided;
+  }
+
+  /** The names of the `sometimes` properties that have held in some state. */
+  get met(): string[] {
+    const { properties } = this.reactions.cluster.protocol;
+    const { unmet } = this.#exploration.safety;
+    return properties.filter((one) => one.kind === 'sometimes' && !unmet.has(one)).map(({ name }) => name);
+  }
+
+  /** The readings that have too many values for a search, so that only some were tried. */
+  get sampledValues(): string[] {
+    const sampled = [...this.reactions.choices.sampled].map((source) => `some values of ${source}`);
+    return this.model.hasRandomIds ? [...sampled, 'one value of each random id'] : sampled;
+  }
+
+  /** The bounds that may have kept the search from a state in which a `sometimes` property holds. */
+  get reachedBounds(): string[] {
+    const { timeouts, losses, crashes, constraint } = this.model.limits;
+    const { coverage, cluster } = this.reactions;
+    const mayCrash = cluster.protocol.roles.some(({ failures }) => failures !== 'none');
+    return [
+      ...(coverage.hasReachedTimeouts ? [`--timeouts ${timeouts}`] : []),
+      ...(losses !== null && cluster.protocol.network.lossy ? [`--losses ${losses}`] : []),
+      // Every search has this bound, so it counts only for properties that ask which nodes are down.
+      ...(mayCrash && this.#exploration.safety.view.readsDown ? [`--crashes ${crashes}`] : []),
+      ...(constraint?.hasReached('within') ? ['"within"'] : []),
+    ];
+  }
+
+  get progress(): Progress {
+    return this.#exploration.progress;
+  }
+
+  /** Runs the check. The chart's log lines are dropped, because each step runs many times and out of order. */
+  run(): CheckConclusion {
+    try {
+      return withoutConsole(() => withInstalledGlobals(() => this.#conclude()));
+    } catch (error) {
+      if (error instanceof Nondeterminism) return { type: 'nondeterminism', property: error.message };
+      if (error instanceof CutOff)
+        return { type: 'cut off', reason: error.message, advice: error.advice ?? suggestBound(this.model) };
+      throw error;
+    }
+  }
+
+  /** Takes the steps of a trace, and returns what they violate. Null also if the protocol cannot take them. */
+  replay(steps: readonly ProtocolStep[]): string | null {
+    const restartsLater =
+      this.model.limits.restarts === 'later' || steps.some(({ event }) => event.type === 'actorum.restart');
+    this.#changeLimits({
+      isHistoryVisible: true,
+      copies: Number.POSITIVE_INFINITY,
+      restarts: restartsLater ? 'later' : 'at once or never',
+    });
+    const run = followSteps(this.model, steps);
+    return (run && this.#exploration.findSafetyFailure(run))?.property ?? null;
+  }
+
+  #conclude(): CheckConclusion {
+    const counterexample = this.#findCounterexample();
+    this.#budget.isEnforced = false;
+    this.reactions.verify(counterexample?.run.transitions.flatMap(({ reaction }) => reaction ?? []) ?? []);
+    if (counterexample !== null) return { type: 'counterexample', counterexample };
+    const { overdrawn } = this.reactions.choices;
+    if (overdrawn !== null) {
+      throw new CutOff(
+        `a step of ${nameOfProcess(this.reactions.cluster, overdrawn.before.process)} draws more than ${MAX_DRAWS} random numbers`,
+        'draw fewer in one step; in place of a loop of attempts, choose among the allowed items',
+      );
+    }
+    const [never] = this.#exploration.safety.unmet;
+    if (never === undefined) return { type: 'holds' };
+    const isPartial = this.sampledValues.length > 0 || this.reachedBounds.length > 0;
+    return { type: isPartial ? 'not found' : 'never', property: never.name };
+  }
+
+  #findCounterexample(): Counterexample | null {
+    for (;;) {
+      this.#budget.isEnforced = true;
+      try {
+        return this.#exploration.findCounterexample();
+      } catch (error) {
+        this.#changeLimits(this.#findChanges(error));
+      }
+    }
+  }
+
+  /** The changes to the model for which an error asks. Any other error is thrown again. */
+  #findChanges(error: unknown): Partial<ExplorationLimits> {
+    if (error instanceof LimitsTooNarrow) return error.changes;
+    if (error instanceof TooManyCopies) return this.#allowMoreCopies(error.refused);
+    if (error instanceof HistoryNeeded) return { isHistoryVisible: true };
+    if (!(error instanceof ConstraintRefined)) throw error;
+    return this.model.limits.constraint?.readsDown ? { restarts: 'later' } : {};
+  }
+
+  /** @throws CutOff if the bound cannot grow any more */
+  #allowMoreCopies({ src, dest, body }: InternedMessage): Partial<ExplorationLimits> {
+    const { copies } = this.model.limits;
+    this.#overflow = new CutOff(
+      `more than ${counted(copies, 'copy', 'copies')} of "${body.type}" from ${src} to ${dest} can be in flight`,
+      suggestBound(this.model) ?? 'bound the number of these messages in the chart, or with "within"',
+    );
+    if (copies >= COPIES.most) throw this.#overflow;
+    return { copies: 2 * copies };
+  }
+
+  #changeLimits(changes: Partial<ExplorationLimits>): void {
+    this.#exploration = this.#createExploration({ ...this.model.limits, ...changes });
+  }
+
+  #createExploration(limits: ExplorationLimits): Exploration {
+    return new Exploration(new ProtocolModel(this.reactions, limits), this.#budget, this.#overflow);
+  }
+}

@@ -1,0 +1,137 @@
+import { stateText } from '../../core/runtime/plain-data.ts';
+import { innerFrames, truncated } from '../../core/util/format.ts';
+import { inWords } from '../../core/util/usage.ts';
+import { dataText, isExample, listUnusedExamples } from './events.ts';
+import type { Exploration } from './exploration.ts';
+import { nameOf, type PathPlan } from './found-path.ts';
+import { type Gaps, toKey } from './gaps.ts';
+import { isOpen } from './runner.ts';
+import { type Failure, MAX_TIMERS_PER_EVENT, type Search } from './search.ts';
+
+/** Explains what the searches have found or missed, and which options would help. */
+
+const MAX_LISTED = 12;
+
+/** Whether the machine has a fault, or the call cannot do what its options ask for. */
+export function hasFailed(exploration: Exploration, { unchecked }: Gaps): boolean {
+  const { real, chart, mutated, isComplete } = exploration;
+  const { model, isCutOff } = real;
+  if (listFailures(exploration).length > 0) return true;
+  // Without a search of the chart, nothing replaces the paths that the real machine cannot take.
+  if (!isOpen(model) && (mutated.length > 0 || real.hasBlockedSteps)) return true;
+  if (model.invariants && (!isComplete || unchecked.length > 0)) return true;
+  return model.all === true && (isCutOff || (!isComplete && chart?.isCutOff === true));
+}
+
+/** A change in place falsifies the other paths, so only a step that throws on an example still counts. */
+function listFailures({ real, mutated }: Exploration): Failure[] {
+  const isOnExample = ({ step }: Failure) =>
+    !('state' in step) && step.via !== null && isExample(step.via.event);
+  return [...real.failures.values()].filter((failure) => mutated.length === 0 || isOnExample(failure));
+}
+
+/** All failures and gaps, followed by the options to add. Empty if there is nothing to report. */
+export function formatReport(exploration: Exploration, gaps: Gaps, plans: readonly PathPlan[]): string {
+  const { real, chart, mutated } = exploration;
+  const { states, unchecked, untaken, requests, cutOff, lastCutOff } = gaps;
+  const { model } = real;
+  const failures = listFailures(exploration);
+  const list = (heading: string, items: readonly string[]) =>
+    // After a failure, most gaps are its consequences.
+    items.length === 0 || failures.length > 0 ? [] : [`${heading} ${inWords(shorten(items), 'and')}.`];
+  const invariantsFirst = failures.sort((a, b) => Number('state' in b.step) - Number('state' in a.step));
+  const isAbstract = (name: string) => chart?.goals.has('rest', name) || chart?.goals.has('take', name);
+  const notes = new Set([...requests, cutOff?.text, lastCutOff].flatMap((text) => text ?? []));
+  const quote = (name: string) => `"${name}"`;
+  return [
+    ...shorten(invariantsFirst.map((failure) => formatFailure(real, failure))),
+    ...(mutated.length > 0 ? [formatMutation(mutated)] : []),
+    ...list('The invariants were not checked in every state. Add examples that lead to', unchecked),
+    ...list(
+      'No path reaches',
+      states.filter((name) => !isAbstract(name)),
+    ),
+    ...list('No path takes', untaken.filter((name) => !isAbstract(name)).map(quote)),
+    ...list('With these guards and examples, the machine never reaches', states.filter(isAbstract)),
+    ...list('With these guards and examples, the machine never takes', untaken.filter(isAbstract).map(quote)),
+    ...listUnusedExamples(model).map((type) => `No state handles the example event "${type}".`),
+    ...[...notes].map((text) => `${text[0]!.toUpperCase()}${text.slice(1)}.`),
+    ...(states.length + untaken.length > 0 ? [...real.crowdedEvents].map(formatCrowdedEvent) : []),
+    ...(failures.length > 0 ? [] : formatInterferences(plans)),
+    ...formatMissing(real),
+    ...(model.serialize ? [] : formatBounds(cutOff?.maxValues ?? {})),
+  ].join('\n\n');
+}
+
+function shorten(items: readonly string[]): readonly string[] {
+  return items.length > MAX_LISTED
+    ? [...items.slice(0, MAX_LISTED), `${items.length - MAX_LISTED} more`]
+    : items;
+}
+
+function formatFailure(search: Search, { text, step, cause }: Failure): string {
+  const message = truncated(
+    text.replace(/^.*Unable to evaluate guard '(.*?) \(transition.*\n/, 'The guard of "$1" throws: '),
+    500,
+  );
+  const end =
+    'state' in step
+      ? `\nstate: ${`${stateText(step.state.value)} ${dataText(step.state.context, 500)}`.trim()}`
+      : '';
+  // XState replaces the error of a guard with its own.
+  const frame = innerFrames(Object(cause).stack, 5).find((one) => /:\d/.test(one));
+  const place = frame?.includes('node_modules') ? undefined : frame;
+  const doubt = step.via?.from.missing.length
+    ? '\nThis path has read missing data, which may be the cause.'
+    : '';
+  return `${message}\nafter: ${nameOf(search.model, step)}${end}${place ? `\nthrown ${place}` : ''}${doubt}`;
+}
+
+function formatMutation(mutated: readonly string[]): string {
+  const fields = inWords(
+    mutated.map((field) => `context.${field}`),
+    'and',
+  );
+  const ignored = formatMaxValues(Object.fromEntries(mutated.map((field) => [field, 0])));
+  return `A step changes ${fields} in place, and so also on all other paths. No path is real then, and no invariant is checked. Let \`assign\` return a copy, such as \`[...list, item]\`. If the change decides nothing, as in a cache, add \`${ignored}\`.`;
+}
+
+function formatCrowdedEvent(type: string): string {
+  return `The machine can start any number of timers for "${type}", and the search follows only ${MAX_TIMERS_PER_EVENT} at once. Give the timer an \`id\`, and \`cancel\` it before it starts again.`;
+}
+
+function formatInterferences(plans: readonly PathPlan[]): string[] {
+  const sentences = new Map<string, string>();
+  for (const { model, interference } of plans) {
+    if (interference === null || sentences.has(interference.child)) continue;
+    const { child, visit } = interference;
+    sentences.set(
+      child,
+      `The child machine "${child}" fails, or acts on a timer or an event, so that an actor leaves the path "${nameOf(model, visit)}". The search follows only a successful start of a child, so such paths are abstract. Test the child by itself, and replace it with a stub such as \`fromCallback(() => {})\` in \`machine.provide\`.`,
+    );
+  }
+  return [...sentences.values()];
+}
+
+function formatMissing(search: Search): string[] {
+  const { model, missing, excused } = search;
+  if (missing.size === 0) return [];
+  const lines = [...missing].map(([data, move]) => `${data}, after: ${nameOf(model, move)}`);
+  const heading = model.invariants
+    ? 'The invariants cannot be checked in every state, because the machine reads data that no example gives:'
+    : 'The machine reads data that no example gives. With examples, more paths are real:';
+  return [
+    [heading, ...shorten(lines)].join('\n  '),
+    ...shorten([...excused.values()].map((failure) => formatFailure(search, failure))),
+  ];
+}
+
+function formatBounds(maxValues: { readonly [field: string]: number }): string[] {
+  if (Object.keys(maxValues).length === 0) return [];
+  return [`To bound the search, add \`${formatMaxValues(maxValues)}\`. Larger numbers check more states.`];
+}
+
+function formatMaxValues(bounds: { readonly [field: string]: number }): string {
+  const fields = Object.entries(bounds).map(([field, bound]) => `${toKey(field)}: ${bound}`);
+  return `maxValues: { ${fields.join(', ')} }`;
+}

@@ -1,0 +1,234 @@
+import {
+  type AnyActorLogic,
+  type AnyEventObject,
+  type AnyMachineSnapshot,
+  type AnyStateMachine,
+  type AnyStateNode,
+  assign,
+  createMachine,
+  fromCallback,
+  fromPromise,
+} from 'xstate';
+import { detectInvocationKind } from '../../core/runtime/introspection/invocation-kind.ts';
+import { guardText } from '../../core/runtime/introspection/labels.ts';
+import { listStates } from '../../core/runtime/introspection/machines.ts';
+import {
+  configOf,
+  createMachineFromConfig,
+  listOf,
+  ROUTE,
+  setTransitions,
+  stateConfig,
+  transitionList,
+} from './config.ts';
+import { eventsIn, hasResult } from './events.ts';
+import type { PartialModel } from './model.ts';
+import { isChoice, type NamedTransition, transitionsOf, typeName } from './names.ts';
+import { createRecorder } from './recorder.ts';
+import { createTrace, type Outcome, occasionOf, type Runner, type Trigger, tryStep } from './runner.ts';
+
+/** Steps a chart without its data. No function of the machine runs, and each guard may go either way. */
+
+type AnyModel = PartialModel<AnyStateMachine>;
+
+/** A step tries every chain of up to so many true guards. A longer chain must end with a guard that has never held. */
+const MAX_CHAIN = 3;
+/** Ends a loop of eventless transitions that the assumed guards never leave. */
+const MAX_MICROSTEPS = 100;
+
+/** The model of the chart. Examples are left out, because they might contradict the assumed guards. */
+export function chartModelOf({ machine, outputs = {}, errors = {}, maxStates }: AnyModel): AnyModel {
+  const omitData = (option: NonNullable<AnyModel['outputs']>) =>
+    Object.fromEntries(
+      Object.entries(option).map(([actor, examples]) => [actor, examples.length === 0 ? [] : [undefined]]),
+    );
+  return { machine, outputs: omitData(outputs), errors: omitData(errors), ...(maxStates && { maxStates }) };
+}
+
+export function createChartRunner(model: AnyModel): Runner {
+  const { machine } = model;
+  let trace = createTrace();
+  /** An evaluation is named after its transition and its number in the step. */
+  let holding: readonly string[] = [];
+  let evaluations = new Map<string, number>();
+  const everHeld = new Set<string>();
+
+  function assume(transition: NamedTransition): boolean {
+    const { name } = transition;
+    let number = 1;
+    while (evaluations.has(`${name} ${number}`)) number += 1;
+    evaluations.set(`${name} ${number}`, number);
+    const holds = holding.includes(`${name} ${number}`);
+    if (!trace.assumes.some((one) => one.transition === name && one.holds === holds))
+      trace.assumes.push({ guard: guardText(transition.transition.guard), transition: name, holds });
+    return holds;
+  }
+
+  const recorder = createRecorder(
+    machine,
+    {
+      onMicrostep(taken, activeStates) {
+        trace.taken.push(...taken);
+        trace.microsteps.push(activeStates);
+      },
+      onGuard(transition, actual) {
+        const result = actual && (!needsData(machine, transition) || assume(transition));
+        if (!result) trace.refused.push(transition);
+        return result;
+      },
+    },
+    withoutData(machine),
+  );
+
+  /** Takes a step in which only the chain of guards holds, and then with each guard that this chain leads to. */
+  function explore(trigger: Trigger, chain: readonly string[], earlier: ReadonlyMap<string, number>) {
+    [trace, holding, evaluations] = [createTrace(), chain, new Map()];
+    const outcome = tryStep(recorder, trigger, trace);
+    const own = evaluations;
+    const longer = [...own].flatMap(([evaluation, number]): Outcome[] => {
+      const isRoutine = number === 1 && chain.length < MAX_CHAIN;
+      if (earlier.has(evaluation) || number > 2 || (!isRoutine && everHeld.has(evaluation))) return [];
+      everHeld.add(evaluation);
+      return explore(trigger, [...chain, evaluation], own);
+    });
+    if (!('state' in outcome)) return longer;
+    // The guards of a choice or of the handlers of an error usually cover all cases.
+    if (outcome.state.status === 'error' && own.size > 0) return longer;
+    return outcome.state._nodes.some(isChoice) ? [...longer, outcome] : [outcome, ...longer];
+  }
+
+  return {
+    eventsIn: (state) => [...eventsIn(model, state, occasionOf(model)), ...listUntracked(machine, state)],
+    run: (trigger) => explore(trigger, [], new Map()),
+  };
+}
+
+/** `stateIn` needs no data. Neither does the guard that XState gives a route, unless the user adds one. */
+function needsData({ implementations }: AnyStateMachine, { event, transition }: NamedTransition): boolean {
+  const { guard, target } = transition;
+  if (event === ROUTE) return Object(target?.[0]?.config.route).guard !== undefined;
+  const resolved = implementations.guards[typeName(guard) ?? ''] ?? guard;
+  return Object(resolved).stateValue === undefined;
+}
+
+/** Whether only a function of the machine, or of the application, knows the length of a delay. */
+export function isComputedDelay({ implementations }: AnyStateMachine, delay: unknown): delay is string {
+  return typeof delay === 'string' && typeof implementations.delays[delay] !== 'number';
+}
+
+/** The ends of computed delays, and the events of spawned actors. Without data, they can happen at any time. */
+function listUntracked(machine: AnyStateMachine, state: AnyMachineSnapshot): AnyEventObject[] {
+  if (state.status !== 'active') return [];
+  const delays = state._nodes
+    .flatMap(({ after }) => after.filter(({ delay }) => isComputedDelay(machine, delay)))
+    .map(({ eventType }) => eventType);
+  const spawned = state._nodes
+    .flatMap(({ transitions }) => [...transitions.keys()])
+    .filter((type) => {
+      const id = /^xstate\.(?:done\.actor|error\.actor|snapshot)\.(.*[^*])$/s.exec(type)?.[1];
+      return (
+        id !== undefined &&
+        !listStates(machine.root).some(({ invoke }) => invoke.some((one) => one.id === id))
+      );
+    });
+  return [...new Set([...delays, ...spawned])].map((type) => ({ type }));
+}
+
+function doNothing(): void {}
+
+const EMPTY_ASSIGN = assign({});
+const PROMISE = fromPromise(async () => {});
+const CALLBACK = fromCallback(doNothing);
+const FINITE_MACHINE = createMachine({
+  initial: 'running',
+  states: { running: {}, done: { type: 'final' } },
+});
+
+/** A logic of the same kind that needs no input. It is never started. */
+function standInFor(logic: AnyActorLogic): AnyActorLogic {
+  if (detectInvocationKind(logic) === 'promise') return PROMISE;
+  return hasResult(logic) ? FINITE_MACHINE : CALLBACK;
+}
+
+/** A copy of a machine with its states, transitions, invocations, names of actions, and constant delays and events. */
+function withoutData(machine: AnyStateMachine): AnyStateMachine {
+  const { root, implementations } = machine;
+  const config = configOf(machine);
+  const keepStructure = createActionFilter(machine);
+
+  for (const named of transitionsOf(root)) {
+    const { node, event, index, transition } = named;
+    const list = transitionList(config, node, event);
+    const isAssumed = transition.guard !== undefined && needsData(machine, named);
+    const guard = isAssumed ? createOpenGuard(named) : transition.guard;
+    // A transition with neither target nor actions would declare its event as ignored.
+    const actions =
+      transition.actions.length === 0 ? [] : [doNothing, ...keepStructure(list[index]?.actions)];
+    const copy = { ...list[index], guard, actions };
+    setTransitions(config, node, event, list.with(index, copy));
+  }
+  for (const node of listStates(root)) {
+    const state = stateConfig(config, node);
+    Object.assign(state, {
+      entry: keepStructure(state.entry),
+      exit: keepStructure(state.exit),
+      output: undefined,
+    });
+    if (typeof state.initial === 'object')
+      state.initial = { ...state.initial, actions: keepStructure(Object(state.initial).actions) };
+    state.invoke = listOf(state.invoke).map((one) => {
+      const { src, input, systemId: _systemId, ...rest } = Object(one);
+      return { ...rest, input: keepConstant(input), src: typeof src === 'string' ? src : standInFor(src) };
+    });
+  }
+  const computed = listStates(root)
+    .flatMap(({ after }: AnyStateNode) => after.map(({ delay }) => delay))
+    .filter((delay) => isComputedDelay(machine, delay));
+  const logics = Object.entries<AnyActorLogic>(implementations.actors as never);
+  const options = { maxIterations: MAX_MICROSTEPS };
+  return createMachineFromConfig({ ...config, context: {}, options }, machine).provide({
+    actions: Object.fromEntries(Object.keys(implementations.actions).map((name) => [name, undefined])),
+    actors: Object.fromEntries(logics.map(([name, logic]) => [name, logic && standInFor(logic)])),
+    delays: Object.fromEntries(computed.map((name) => [name, () => Number.POSITIVE_INFINITY])),
+  });
+}
+
+function keepConstant(value: unknown): unknown {
+  return typeof value === 'function' ? undefined : value;
+}
+
+/** Returns a function that keeps the names of actions, and those of their effects that need no data. */
+function createActionFilter(machine: AnyStateMachine): (actions: unknown) => unknown[] {
+  const { root, implementations } = machine;
+  const resolve = (action: unknown) => Object(implementations.actions[typeName(action) ?? ''] ?? action);
+  const mayCancelAny = [
+    ...listStates(root).flatMap(({ entry, exit, initial }) => [...entry, ...exit, ...initial.actions]),
+    ...transitionsOf(root).flatMap(({ transition }) => transition.actions),
+  ]
+    .map(resolve)
+    .some(({ type, sendId }) => type === 'xstate.enqueueActions' || typeof sendId === 'function');
+  const isConstantTimer = (delay: unknown, id: unknown) =>
+    typeof delay !== 'function' && !isComputedDelay(machine, delay) && (id === undefined || !mayCancelAny);
+
+  // Any other raised event can also come from outside. XState repeats an eventless transition only after an `assign`.
+  function keepEffect(action: unknown): unknown[] {
+    const { type, event, delay, id, sendId } = Object(action);
+    if (type === 'xstate.assign') return [EMPTY_ASSIGN];
+    if (type === 'xstate.cancel') return typeof sendId === 'string' ? [action] : [];
+    const isConstant = typeof event === 'object' && (delay === undefined || isConstantTimer(delay, id));
+    return type === 'xstate.raise' && isConstant ? [action] : [];
+  }
+
+  return (actions) =>
+    listOf(actions).flatMap((action) => {
+      const type = typeName(action);
+      const name = type === null ? [] : [{ type, params: keepConstant(Object(action).params) }];
+      return [...name, ...keepEffect(resolve(action))];
+    });
+}
+
+/** Stands in for a guard that needs data. It refuses only a route event that leads to another state. */
+function createOpenGuard({ event: type, transition }: NamedTransition) {
+  return ({ event }: { event: AnyEventObject }) =>
+    type !== ROUTE || event.to === `#${transition.target?.[0]?.id}`;
+}

@@ -1,0 +1,275 @@
+import type {
+  AnyActorLogic,
+  AnyMachineSnapshot,
+  AnyStateMachine,
+  AnyStateNode,
+  EventFromLogic,
+  SnapshotFrom,
+} from 'xstate';
+import { detectInvocationKind } from '../../core/runtime/introspection/invocation-kind.ts';
+import { durationText, eventText } from '../../core/runtime/introspection/labels.ts';
+import { listStates } from '../../core/runtime/introspection/machines.ts';
+import { truncated } from '../../core/util/format.ts';
+import { type Child, listChildren } from './children.ts';
+import { ROUTE } from './config.ts';
+import { describeFieldsOf, describeMissingResult, watchFields } from './missing.ts';
+import type { PartialModel } from './model.ts';
+import { stateName } from './names.ts';
+import { createTimerEvent, endedChildOf, pendingOf, timerOf } from './pending.ts';
+
+type Event = { readonly type: string; readonly [field: string]: unknown };
+
+/** Stands for the events that only a wildcard takes: `other` for `*`, and `mouse.other` for `mouse.*`. */
+const OTHER = 'other';
+
+/** Which events are sent in a state: those that it handles, or any that the machine knows. */
+export type Occasion = 'handled' | 'any';
+
+/** For each event without an example, creates a version that notes when the machine reads its missing data. */
+const watchers = new WeakMap<object, () => Event>();
+
+export function watchedVersionOf(event: Event): Event {
+  return watchers.get(event)?.() ?? event;
+}
+
+/** Whether an event, a result or an error comes from the user. All others are watched, or end a delay. */
+export function isExample(event: Event): boolean {
+  return !watchers.has(event) && timerOf(event) === undefined;
+}
+
+function withWatcher(event: Event, watch: (event: Event) => Event): Event {
+  watchers.set(event, () => watch(event));
+  return event;
+}
+
+function createBareEvent(type: string, known: object = {}): Event {
+  return withWatcher({ type, ...known }, (event) =>
+    watchFields(event, describeFieldsOf(`the event "${type}"`, 'events')),
+  );
+}
+
+/**
+ * The events that can happen in a state, those of the model first. A timer comes before a caller's event of the same
+ * type, so that a path prefers to wait for it: that event may be internal.
+ */
+export function eventsIn<M extends AnyStateMachine>(
+  model: PartialModel<M>,
+  snapshot: SnapshotFrom<M>,
+  occasion: Occasion = 'handled',
+): EventFromLogic<M>[] {
+  const { machine, events = [] } = model;
+  const { _nodes: nodes, status } = snapshot as AnyMachineSnapshot;
+  const descriptors = status === 'active' ? [...new Set(nodes.flatMap((node) => node.ownEvents))] : [];
+  const sent =
+    occasion === 'any' && status !== 'error' ? [...descriptors, ...listDeclared(machine)] : descriptors;
+  const own: readonly Event[] =
+    typeof events === 'function' ? [...events(snapshot)] : listSentEvents(machine, sent, events);
+  if (status !== 'active') return own as EventFromLogic<M>[];
+  const known = new Set(own.map(({ type }) => type));
+  const routes = (machine.root.transitions.get(ROUTE) ?? []).map(({ target }) =>
+    createBareEvent(ROUTE, { to: `#${target?.[0]?.id}` }),
+  );
+  const { timers } = pendingOf(snapshot);
+  const delays = timers.running
+    .filter(({ id }) => timers.canFire(id))
+    .map(({ id }) => createTimerEvent(snapshot, id));
+  const rivals = delays.filter(({ type }) => known.has(type) && !type.startsWith('xstate.'));
+  const ends = [...listResults(model, snapshot, descriptors, occasion), ...delays, ...routes].filter(
+    ({ type }) => !known.has(type),
+  );
+  return [...rivals, ...own, ...ends] as EventFromLogic<M>[];
+}
+
+/** The descriptors of all transitions. `machine.events` lacks those that only declare an event as ignored. */
+function listDeclared({ root }: AnyStateMachine): string[] {
+  return listStates(root)
+    .flatMap(({ transitions }) => [...transitions.keys()])
+    .filter((descriptor) => !descriptor.startsWith('xstate.'));
+}
+
+/** Whether an active state has a transition for an event. */
+export function isHandledIn({ _nodes: nodes, status }: AnyMachineSnapshot, type: string): boolean {
+  return status === 'active' && nodes.some(({ ownEvents }) => ownEvents.some((one) => matches(one, type)));
+}
+
+function matches(descriptor: string, type: string): boolean {
+  if (descriptor === type || descriptor === '*') return true;
+  return descriptor.endsWith('.*') && `${type}.`.startsWith(descriptor.slice(0, -1));
+}
+
+/** The types of the examples that no state of the machine handles, such as misspelt ones. */
+export function listUnusedExamples({ machine, events = [] }: PartialModel<AnyStateMachine>): string[] {
+  const types = new Set<string>(typeof events === 'function' ? [] : events.map(({ type }) => type));
+  return [...types].filter((type) => !machine.events.some((descriptor) => matches(descriptor, type)));
+}
+
+/** The events that a caller can send: the samples of each type that a descriptor takes, or the type alone. */
+function listSentEvents(
+  machine: AnyStateMachine,
+  descriptors: readonly string[],
+  samples: readonly Event[],
+): Event[] {
+  const sampleTypes = samples.map(({ type }) => type);
+  const isSent = (type: string) =>
+    sampleTypes.includes(type) || !(type.startsWith('xstate.') || type.endsWith('*'));
+  const types = descriptors.flatMap((descriptor) => {
+    if (descriptor !== '*' && !descriptor.endsWith('.*')) return [descriptor];
+    // A spawned actor without an implementation leaves only its id.
+    const named = [...machine.events, ...sampleTypes].filter((type) => matches(descriptor, type));
+    // A machine with samples for this wildcard may need their data.
+    const hasOwnSample = named.some((type) => !machine.events.includes(type));
+    return hasOwnSample ? named : [...named, descriptor.slice(0, -1) + OTHER];
+  });
+  return [...new Set(types)].filter(isSent).flatMap((type) => {
+    const own = samples.filter((sample) => sample.type === type);
+    return own.length === 0 ? [createBareEvent(type)] : own;
+  });
+}
+
+/** The examples that an option such as `outputs` gives for a child. */
+export function findExamples<T>(
+  option: { readonly [actor: string]: readonly T[] } | undefined,
+  { id, name }: Child,
+): readonly T[] | undefined {
+  const key = [id, name].find((one) => Object.hasOwn(option ?? {}, one));
+  return key === undefined ? undefined : option?.[key];
+}
+
+/** The beginning of the message of `createFailure`. */
+export const SIMULATED_FAILURE = 'simulated failure of';
+
+/** The error with which a request fails if there is no example. It has no stack, which would differ between runs. */
+export function createFailure(actor: string): Error {
+  return Object.defineProperty(new Error(`${SIMULATED_FAILURE} ${actor}`), 'stack', { value: '' });
+}
+
+/** An actor without an implementation counts as a promise if the machine waits for its result. */
+export function isPromise({ id, logic }: Child, snapshot: AnyMachineSnapshot): boolean {
+  return logic ? detectInvocationKind(logic) === 'promise' : isHandledIn(snapshot, `xstate.done.actor.${id}`);
+}
+
+/** Whether a logic ends with a result: a promise, or a machine with a final state at its top. */
+export function hasResult(logic: AnyActorLogic): boolean {
+  const states = Object.values<AnyStateNode>(Object(logic).root?.states ?? {});
+  return detectInvocationKind(logic) === 'promise' || states.some(({ type }) => type === 'final');
+}
+
+type Results = Pick<PartialModel<AnyStateMachine>, 'outputs' | 'errors'>;
+
+/** The events with which a child succeeds. */
+export function listSuccesses({ outputs }: Results, child: Child): Event[] {
+  const create = (output: unknown) => ({ type: `xstate.done.actor.${child.id}`, output, actorId: child.id });
+  const watch = (event: Event) => watchFields(event, () => describeMissingResult(child.name));
+  return findExamples(outputs, child)?.map(create) ?? [withWatcher(create(undefined), watch)];
+}
+
+/** The events with which a child fails. */
+export function listFailures({ errors }: Results, child: Child): Event[] {
+  const create = (error: unknown) => ({ type: `xstate.error.actor.${child.id}`, error, actorId: child.id });
+  // Contexts often keep the error, so it stays a true `Error`, and only its prototype watches.
+  const watch = () => {
+    const describe = describeFieldsOf(`the error of "${child.name}"`, 'errors');
+    const prototype = watchFields(Object.create(Error.prototype), describe);
+    return create(Object.setPrototypeOf(createFailure(child.name), prototype));
+  };
+  return findExamples(errors, child)?.map(create) ?? [withWatcher(create(createFailure(child.name)), watch)];
+}
+
+/**
+ * The events of the running children. A promise can always fail. Another actor fails only if the machine handles that,
+ * or if `errors` has an example.
+ */
+function listResults(
+  model: Results,
+  snapshot: AnyMachineSnapshot,
+  descriptors: readonly string[],
+  occasion: Occasion,
+): Event[] {
+  const children = listChildren(snapshot);
+  const named = [...new Set(descriptors.flatMap((type) => endedChildOf(type) ?? []))]
+    .filter((id) => id in snapshot.children && !children.some((child) => child.id === id))
+    .map((id): Child => ({ id, name: id }));
+  const isHandled = (type: string) => descriptors.some((one) => matches(one, type));
+  const { ended } = pendingOf(snapshot);
+  return [...children, ...named].flatMap((child) => {
+    const { id } = child;
+    if (ended.includes(id)) return [];
+    const succeeds =
+      isHandled(`xstate.done.actor.${id}`) || (occasion === 'any' && isPromise(child, snapshot));
+    const fails =
+      findExamples(model.errors, child) !== undefined ||
+      isHandled(`xstate.error.actor.${id}`) ||
+      isPromise(child, snapshot);
+    return [
+      ...(succeeds ? listSuccesses(model, child) : []),
+      ...(fails ? listFailures(model, child) : []),
+      ...descriptors.filter((type) => type === `xstate.snapshot.${id}`).map((type) => createBareEvent(type)),
+    ];
+  });
+}
+
+/** The children that a step has stopped before their end. */
+export function listAbandoned(before: AnyMachineSnapshot, event: Event, after: AnyMachineSnapshot): Child[] {
+  if (before.status !== 'active') return [];
+  const { children: started, stopped } = pendingOf(after).last;
+  const current = after.status === 'active' ? listChildren(after) : [];
+  const hasId = (children: readonly Child[], id: string) => children.some((child) => child.id === id);
+  // A child that is replaced by another with the same id keeps running.
+  const isStopped = (id: string) =>
+    before.children[id] === undefined
+      ? !hasId(current, id) || hasId(started, id)
+      : stopped.includes(before.children[id]);
+  const ended = [...pendingOf(before).ended, endedChildOf(event.type)];
+  return listChildren(before).filter(({ id }) => isStopped(id) && !ended.includes(id));
+}
+
+/**
+ * An event in words, as a drawing has it: its type, `done`, `after 2 s` or `reset after 2 s`. Its data is added if others
+ * have that type.
+ */
+export function eventName(
+  { events }: PartialModel<AnyStateMachine>,
+  snapshot: AnyMachineSnapshot,
+  event: Event,
+  possible: readonly Event[],
+): string {
+  const childOf = (type: string) => listChildren(snapshot).find(({ id }) => id === endedChildOf(type));
+  const ownerOf = (type: string) => snapshot._nodes.find(({ transitions }) => transitions.has(type));
+  const labelOf = (type: string) => {
+    const [node, child] = [ownerOf(type), childOf(type)];
+    if (node !== undefined) return eventText(node, type);
+    return child === undefined ? type : `${child.name} ${type.split('.')[1]}`;
+  };
+  const { type, ...data } = event;
+  const { delayMs } = pendingOf(snapshot).scheduled.get(timerOf(event) ?? '') ?? {};
+  if (delayMs !== undefined && !type.startsWith('xstate.')) return `${type} after ${durationText(delayMs)}`;
+  const words = [labelOf(type)];
+  // Parallel states may have the same label, such as `done`.
+  const isAmbiguous =
+    type.startsWith('xstate.') && possible.some((one) => one.type !== type && labelOf(one.type) === words[0]);
+  if (isAmbiguous && ownerOf(type)) words.push(`in ${stateName(ownerOf(type)!)}`);
+  // A function may yield thousands of events with much data.
+  if (
+    typeof events !== 'function' &&
+    possible.some((one) => one !== event && one.type === type && timerOf(one) === undefined)
+  )
+    words.push(
+      dataText(endedChildOf(type) === undefined ? data : 'output' in data ? data.output : data.error),
+    );
+  return words.join(' ');
+}
+
+/** A value for a name or a message, with at most so many characters. */
+export function dataText(value: unknown, most = 200): string {
+  const replace = (_name: string, inner: unknown) => {
+    if (inner instanceof Error) return { ...inner, message: inner.message };
+    if (inner instanceof Map || inner instanceof Set) return [...inner];
+    if (typeof inner === 'function') return '(function)';
+    return typeof inner === 'bigint' || Number.isNaN(inner) ? String(inner) : inner;
+  };
+  try {
+    return truncated(JSON.stringify(value, replace) ?? 'undefined', most);
+  } catch {
+    return '…'; // for example an element of a page
+  }
+}

@@ -1,0 +1,212 @@
+import type { AnyMachineSnapshot, AnyStateMachine, EventFromLogic, InputFrom, SnapshotFrom } from 'xstate';
+import { formatNumber } from '../../core/util/format.ts';
+import { dataText, eventName, isHandledIn } from './events.ts';
+import type { PartialModel } from './model.ts';
+import { endedChildOf, pendingOf, timerOf } from './pending.ts';
+import { findInterference, type Interference } from './replay.ts';
+import {
+  type Assumption,
+  createMachineRunner,
+  isRecorded,
+  listEventless,
+  occasionOf,
+  type Runner,
+} from './runner.ts';
+import { schedule } from './schedule.ts';
+import {
+  type AbstractOutcome,
+  type AbstractState,
+  type AbstractStep,
+  type AnyOutcome,
+  listSteps,
+  type RealOutcome,
+  type RealStep,
+} from './steps.ts';
+import { makeUnique } from './suite.ts';
+import { listMoves, type Move, type Visit } from './visit.ts';
+
+type AnyModel = PartialModel<AnyStateMachine>;
+
+/** The input and the events of one run, as XState gets them. */
+export type Path<M extends AnyStateMachine> = {
+  readonly input: InputFrom<M>;
+  readonly events: readonly EventFromLogic<M>[];
+};
+
+/** A path that the machine has taken, with its own guards and assignments. A started actor agrees with each step. */
+export type RealPath<M extends AnyStateMachine> = Path<M> & {
+  readonly kind: 'real';
+  /**
+   * A description for test names, such as `pay, after 10 s`. Samples of the same event include their payload: `rate
+   * {"stars":5}`. Of more than 40 events, the middle ones are only counted. No two paths have the same name.
+   */
+  readonly name: string;
+  /** The first state, and what the machine does to get there. */
+  readonly start: RealOutcome<M>;
+  /** What a test does to take the path in an application, and the state after each step. */
+  readonly steps: readonly RealStep<M>[];
+  /** The state at its end. */
+  readonly state: SnapshotFrom<M>;
+  /** The data that the machine has read on this path as `undefined`, because no example gives it. */
+  readonly missing: readonly string[];
+};
+
+/** A path through the chart that has not run. The real guards may not allow it. */
+export type AbstractPath<M extends AnyStateMachine> = Path<M> & {
+  readonly kind: 'abstract';
+  /** Such as `abstract: submit [mayPublish], done [not isStale]`. */
+  readonly name: string;
+  readonly start: AbstractOutcome<M>;
+  readonly steps: readonly AbstractStep<M>[];
+  readonly state: AbstractState<M>;
+  /** The results of guards that it takes for granted, in order, including those of the start. */
+  readonly assumes: readonly Assumption[];
+};
+
+/** A path that `pathsOf` has found. */
+export type FoundPath<M extends AnyStateMachine> = RealPath<M> | AbstractPath<M>;
+
+const MAX_NAMED_EVENTS = 40;
+const retracers = new WeakMap<AnyModel, Runner>();
+
+/** The assumption of a path whose timers the search has only approximated. */
+const TIMER_ORDER: Assumption = { guard: 'the timers fire in this order', transition: '', holds: true };
+
+/** Whether a clock can fire the timers of a path in its order. */
+export function hasExactTimes(last: Visit): boolean {
+  const visits = listMoves(last);
+  return (
+    visits.every(({ state }) => pendingOf(state).timers.running.length === 0) || schedule(visits).isExact
+  );
+}
+
+/** The end of a path, and how exact the path is. */
+export type PathPlan = {
+  readonly model: AnyModel;
+  readonly last: Visit;
+  readonly isReal: boolean;
+  /** Why a path of the machine is abstract, or what a path of the chart assumes besides guards. */
+  readonly doubts: readonly Assumption[];
+  readonly interference: Interference | null;
+};
+
+/** Decides whether a path is real. */
+export function planPath(model: AnyModel, last: Visit, origin: 'machine' | 'chart'): PathPlan {
+  const isExact = hasExactTimes(last);
+  const interference =
+    origin === 'machine' && isExact ? findInterference(model.inputs?.[last.input], last) : null;
+  const doubts = isExact ? [] : [TIMER_ORDER];
+  if (interference !== null)
+    doubts.push({ guard: `${interference.child} is a stub`, transition: '', holds: true });
+  return { model, last, isReal: origin === 'machine' && doubts.length === 0, doubts, interference };
+}
+
+/** The fields that walk a whole path are computed on demand, because `all` can give many long paths. */
+export function toPaths(plans: readonly PathPlan[]): FoundPath<AnyStateMachine>[] {
+  let names: readonly string[] | undefined;
+  const describe = ({ model, last, isReal, doubts }: PathPlan) =>
+    `${isReal ? '' : 'abstract: '}${nameOf(model, last)}${formatAssumptions(doubts)}`;
+  const nameAt = (index: number) => {
+    names ??= makeUnique(plans.map(describe));
+    return names[index]!;
+  };
+  return plans.map((plan, index) => toPath(plan, () => nameAt(index)));
+}
+
+function toPath(
+  { model, last, isReal, doubts }: PathPlan,
+  getName: () => string,
+): FoundPath<AnyStateMachine> {
+  const convert = isReal ? omitAssumptions : omitContext;
+  const list = (visits: readonly Visit[]) =>
+    listSteps(model.machine, isRecorded(model) ? visits : retrace(model, visits));
+  const assumes = () => [...listMoves(last).flatMap((visit) => visit.assumes), ...doubts];
+  return {
+    kind: isReal ? 'real' : 'abstract',
+    input: model.inputs?.[last.input],
+    get events() {
+      return listMoves(last).flatMap(({ via }) => (via === null || via.isLate ? [] : [via.event]));
+    },
+    get name() {
+      return getName();
+    },
+    get start() {
+      return convert(list(listMoves(last).slice(0, 1)).start);
+    },
+    get steps() {
+      return list(listMoves(last)).steps.map(convert);
+    },
+    state: isReal ? last.state : toAbstractState(last.state),
+    ...(isReal ? { missing: last.missing } : { assumes: assumes() }),
+  } as FoundPath<AnyStateMachine>;
+}
+
+/** The stepper of this project reports no actions and no transitions, so XState takes the path again. */
+function retrace(model: AnyModel, visits: readonly Visit[]): Visit[] {
+  if (!retracers.has(model)) retracers.set(model, createMachineRunner({ ...model, all: false }));
+  let state: AnyMachineSnapshot;
+  return visits.map((visit) => {
+    const { via, input } = visit;
+    const trigger = via === null ? { input: model.inputs?.[input] } : { state, event: via.event };
+    const [outcome] = retracers.get(model)!.run(trigger);
+    if ('cause' in outcome!) throw outcome.cause;
+    state = outcome!.state;
+    return { ...visit, state, eventless: listEventless(outcome!.trace) };
+  });
+}
+
+function omitAssumptions({ assumes: _none, ...rest }: AnyOutcome): object {
+  return rest;
+}
+
+function omitContext(outcome: AnyOutcome): object {
+  return { ...outcome, state: toAbstractState(outcome.state) };
+}
+
+function toAbstractState(state: AnyMachineSnapshot): AbstractState<AnyStateMachine> {
+  const { value, status } = state;
+  return {
+    value,
+    status,
+    matches: state.matches.bind(state),
+    hasTag: state.hasTag.bind(state),
+    getMeta: state.getMeta.bind(state),
+  };
+}
+
+/** A path in words, such as `pay, after 10 s`. */
+export function nameOf(model: AnyModel, last: Move | Visit): string {
+  const [start, ...moves] = listMoves(last);
+  const omitted = moves.splice(MAX_NAMED_EVENTS / 2, moves.length - MAX_NAMED_EVENTS).length;
+  const assumptionsOf = (move: Move | Visit) => formatAssumptions('assumes' in move ? move.assumes : []);
+  const names = moves.map((move) => nameEvent(model, move.via!) + assumptionsOf(move));
+  if (omitted > 0) names.splice(MAX_NAMED_EVENTS / 2, 0, `… ${formatNumber(omitted)} more …`);
+  if (assumptionsOf(start!) !== '') names.unshift(`the start${assumptionsOf(start!)}`);
+  const { inputs = [] } = model;
+  if (inputs.length > 1) names.unshift(`input ${dataText(inputs[last.input])}`);
+  return names.join(', ') || 'the start';
+}
+
+function nameEvent(model: AnyModel, { from, event, possible, isLate }: NonNullable<Move['via']>): string {
+  const { type } = event;
+  if (isLate && timerOf(event) !== undefined)
+    return `${eventName(model, from.via!.from.state, event, possible)} (cancelled)`;
+  if (isLate) {
+    const { name } = from.abandoned.find(({ id }) => id === endedChildOf(type))!;
+    const hasSiblings = possible.some((one) => one !== event && one.type === type);
+    const data = hasSiblings ? ` ${dataText('output' in event ? event.output : event.error)}` : '';
+    return `${name} ${type.split('.')[1]}${data} (late)`;
+  }
+  const isIgnored =
+    occasionOf(model) === 'any' && !type.startsWith('xstate.') && !isHandledIn(from.state, type);
+  return eventName(model, from.state, event, possible) + (isIgnored ? ' (ignored)' : '');
+}
+
+function formatAssumptions(assumes: readonly Assumption[]): string {
+  const texts = assumes.map(({ guard, transition, holds }) => {
+    const text = guard === 'inline guard' ? `guard of ${transition}` : guard;
+    if (holds) return text;
+    return text.includes(' ') ? `not (${text})` : `not ${text}`;
+  });
+  return texts.length === 0 ? '' : ` [${texts.join(', ')}]`;
+}

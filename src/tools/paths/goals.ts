@@ -1,0 +1,110 @@
+import type { AnyStateMachine, AnyStateNode } from 'xstate';
+import { listStates } from '../../core/runtime/introspection/machines.ts';
+import { listChildren } from './children.ts';
+import type { PartialModel } from './model.ts';
+import { canRest, isChoice, isIdle, stateName, transitionsOf } from './names.ts';
+import { endedChildOf, pendingOf, timerOf } from './pending.ts';
+import { isOpen, occasionOf, type Trace } from './runner.ts';
+import type { Visit } from './visit.ts';
+
+/** The kinds of goals. A goal is its kind and a name, such as `take cart pay`. */
+export type GoalKind = 'take' | 'refuse' | 'rest' | 'enter' | 'send' | 'example' | 'stop' | 'report';
+
+/** The goals that a suite should reach: each transition, each guard of an event as false, and each state. */
+export function listGoals({ root }: AnyStateMachine): string[] {
+  return [
+    ...transitionsOf(root).flatMap(({ name, event, transition }) => [
+      ...(isIdle(transition) ? [] : [`take ${name}`]),
+      ...(isReport(event) ? [`report ${event}`] : []),
+      ...(transition.guard === undefined || event === null ? [] : [`refuse ${name}`]),
+    ]),
+    ...listStates(root)
+      .filter((node) => canRest(node) && !isChoice(node))
+      .map((node) => `rest ${stateName(node)}`),
+  ];
+}
+
+/** What the paths of a search have done so far. The real machine and its chart give their goals the same names. */
+export class Goals {
+  /** The first path on which the failure of a child ends the machine, by the child's name in `errors`. */
+  readonly unhandled = new Map<string, Visit>();
+  readonly #model: PartialModel<AnyStateMachine>;
+  readonly #reached = new Set<string>();
+  readonly #progress = new Set<string>();
+  /** With these sets, most steps need not compute the names of their states. */
+  readonly #rested = new Set<AnyStateNode>();
+  readonly #entered = new Set<AnyStateNode>();
+
+  constructor(model: PartialModel<AnyStateMachine>) {
+    this.#model = model;
+  }
+
+  has(kind: GoalKind, name: string): boolean {
+    return this.#reached.has(`${kind} ${name}`);
+  }
+
+  includes(goal: string): boolean {
+    return this.#reached.has(goal);
+  }
+
+  /** Notes what a step has done, and returns the goals that no earlier step has reached. */
+  cover(visit: Visit, { taken, refused, microsteps, assumes }: Trace): string[] {
+    const { via, state, timing } = visit;
+    if (timing === 'undrivable') return [];
+    const goals: string[] = [];
+    for (const { name, transition } of taken) if (!isIdle(transition)) goals.push(`take ${name}`);
+    // Eventless transitions are tried in every step, so it says little that one of their guards is assumed false.
+    for (const { name, event } of refused)
+      if (event !== null || assumes.length === 0) goals.push(`refuse ${name}`);
+    for (const nodes of microsteps)
+      for (const node of nodes)
+        if (addNew(this.#entered, node)) this.#reached.add(`enter ${stateName(node)}`);
+    for (const node of [...pendingOf(state).last.passed, state].flatMap(({ _nodes: nodes }) => nodes)) {
+      const isAssumedStop = assumes.length > 0 && isChoice(node);
+      if (!isAssumedStop && addNew(this.#rested, node)) goals.push(`rest ${stateName(node)}`);
+    }
+    // A function may yield thousands of events.
+    if (via !== null && isOpen(this.#model) && state.status !== 'error') {
+      const { event, possible } = via;
+      const example =
+        possible.indexOf(event) -
+        possible.findIndex((one) => one.type === event.type && timerOf(one) === undefined);
+      if (example > 0 && timerOf(event) === undefined) goals.push(`example ${example} of ${event.type}`);
+    }
+    if (isReport(via?.event.type)) goals.push(`report ${via!.event.type}`);
+    const failed = via !== null && state.status === 'error' ? endedChildOf(via.event.type) : undefined;
+    if (via !== null && failed !== undefined) {
+      const name = listChildren(via.from.state).find(({ id }) => id === failed)?.name ?? failed;
+      if (!this.unhandled.has(name)) this.unhandled.set(name, visit);
+      goals.push(`stop ${name}`);
+    }
+    return [...goals.filter((goal) => addNew(this.#reached, goal)), ...this.coverEvent(visit)];
+  }
+
+  /**
+   * Whether a state of the chart is active for the first time while so many regions are done. Following such steps leads
+   * to the `onDone` of a parallel state, whose combinations of states may be too many to try.
+   */
+  approachesDone({ state, timing }: Visit): boolean {
+    const done = state._nodes.filter(({ type }) => type === 'final').length;
+    if (done === 0 || timing === 'undrivable') return false;
+    return state._nodes.filter(({ id }) => addNew(this.#progress, `${done} ${id}`)).length > 0;
+  }
+
+  /** With `all`, each type of event is a goal in each state of the chart. */
+  coverEvent({ via }: Visit): string[] {
+    if (via === null || occasionOf(this.#model) !== 'any') return [];
+    const goal = `send ${JSON.stringify([via.from.state.value, via.event.type, timerOf(via.event) === undefined, via.isLate])}`;
+    return addNew(this.#reached, goal) ? [goal] : [];
+  }
+}
+
+/** Each child sends its first snapshot by itself, so a later one is a goal of its own. */
+function isReport(type: string | null | undefined): boolean {
+  return type?.startsWith('xstate.snapshot.') === true;
+}
+
+/** Adds an item to a set, and returns whether it was new. */
+function addNew<T>(set: Set<T>, item: T): boolean {
+  return set.size < set.add(item).size;
+}

@@ -1,0 +1,116 @@
+import { type AnyActorScope, type AnyMachineSnapshot, type AnyStateMachine, and, or } from 'xstate';
+import { checkXStateVersion } from '../../core/runtime/introspection/machines.ts';
+import { buildBounded, configOf, setTransitions, transitionList } from './config.ts';
+import { initialStatesOf, type NamedTransition, transitionsOf } from './names.ts';
+import { createXStateStepper, type PureStepper } from './stepper.ts';
+
+/** Follows the inner workings of steps. Transitions are the items of `Recorder.transitions`. */
+export type StepListener = {
+  onMicrostep(taken: readonly NamedTransition[], activeStates: AnyMachineSnapshot['_nodes']): void;
+  /** Returns the result with which the step goes on. */
+  onGuard(transition: NamedTransition, result: boolean): boolean;
+};
+
+export type Recorder<M extends AnyStateMachine> = PureStepper<M> & {
+  /** The copy that takes the steps. The states of snapshots belong to it. */
+  readonly machine: M;
+  readonly transitions: readonly NamedTransition[];
+};
+
+/**
+ * Steps a copy of a machine, and reports the transitions that it takes and the guards that it evaluates.
+ * @param variant takes the steps instead. It has the same states and transitions, with other guards and actions
+ */
+export function createRecorder<M extends AnyStateMachine>(
+  original: M,
+  listener: StepListener,
+  variant: M = original,
+): Recorder<M> {
+  checkXStateVersion(original, original.id);
+  const transitions = transitionsOf(original.root);
+  // The caller may use `snapshot.can()`, which evaluates guards, too.
+  let isStepping = false;
+  const machine = withObservedGuards(variant, transitions, (transition, result) =>
+    isStepping ? listener.onGuard(transition, result) : result,
+  );
+  const keyOf = ({ node, event, index }: NamedTransition) => JSON.stringify([node.path, event, index]);
+  const byKey = new Map(transitions.map((one) => [keyOf(one), one]));
+  const originals = new Map(
+    transitionsOf(machine.root).map((one) => [one.transition, byKey.get(keyOf(one))!]),
+  );
+  const stepper = createXStateStepper(machine, ({ _transitions: taken, snapshot }) =>
+    listener.onMicrostep(
+      taken.map((one) => originals.get(one)!),
+      (snapshot as AnyMachineSnapshot)._nodes,
+    ),
+  );
+
+  function record<T>(step: () => T): T {
+    isStepping = true;
+    try {
+      return step();
+    } finally {
+      isStepping = false;
+    }
+  }
+
+  return {
+    machine,
+    transitions,
+    start(input) {
+      const first = record(() => stepper.start(input));
+      const { _nodes: nodes } = first.snapshot as AnyMachineSnapshot;
+      listener.onMicrostep([], [...initialStatesOf(machine.root), ...nodes]);
+      return first;
+    },
+    step: (snapshot, event) => record(() => stepper.step(snapshot, event)),
+  };
+}
+
+/** XState itself evaluates each guard, inside `and` and `or`, so it may be of any kind. */
+function withObservedGuards<M extends AnyStateMachine>(
+  machine: M,
+  transitions: readonly NamedTransition[],
+  onGuard: StepListener['onGuard'],
+): M {
+  const config = configOf(machine);
+  const guards: { [name: string]: unknown } = {};
+  for (const [position, named] of transitions.entries()) {
+    const { name, node, event, index, transition } = named;
+    if (transition.guard === undefined) continue;
+    let result = false;
+    const remember = (value: boolean) => () => {
+      result = value;
+      return true;
+    };
+    const list = transitionList(config, node, event);
+    const evaluate = or([and([list[index]!.guard as () => boolean, remember(true)]), remember(false)]);
+    // XState shows this name if the guard throws. The position keeps it from replacing any other guard.
+    const guard = `${name} (transition ${position + 1})`;
+    guards[guard] = and([evaluate, () => onGuard(named, result)]);
+    setTransitions(config, node, event, list.with(index, { ...list[index], guard }));
+  }
+  return buildBounded(config, machine).provide({ guards, actions: announceBuiltIns(machine) } as never) as M;
+}
+
+/** XState's executor sees neither the name of a built-in action, such as an `assign` in `setup`, nor its parameters. */
+function announceBuiltIns({ implementations }: AnyStateMachine): object {
+  const builtIns = Object.entries(implementations.actions).filter(
+    ([, action]) => 'resolve' in Object(action),
+  );
+  return Object.fromEntries(
+    builtIns.map(([type, action]) => {
+      const resolve = (
+        scope: AnyActorScope,
+        snapshot: unknown,
+        info: never,
+        params: never,
+        ...rest: unknown[]
+      ) => {
+        scope.actionExecutor({ type, info, params, exec: undefined });
+        return Object(action).resolve(scope, snapshot, info, params, ...rest);
+      };
+      return [type, Object.assign(() => {}, action, { resolve })];
+    }),
+  );
+}

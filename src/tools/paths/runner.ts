@@ -1,0 +1,182 @@
+import type { AnyEventObject, AnyMachineSnapshot, AnyStateMachine, AnyStateNode } from 'xstate';
+import { checkXStateVersion, listStates } from '../../core/runtime/introspection/machines.ts';
+import { messageOf } from '../../core/util/format.ts';
+import { eventsIn, type Occasion, watchedVersionOf } from './events.ts';
+import { describeUnprovided, MISSING_INPUT, noteMissing, trackMissing, watchFields } from './missing.ts';
+import type { PartialModel } from './model.ts';
+import { listUnimplemented, type NamedTransition } from './names.ts';
+import { createRecorder } from './recorder.ts';
+import { collectValues } from './seeds.ts';
+import { isOwnChart, type PureStepper, stepperOf } from './stepper.ts';
+
+type AnyModel = PartialModel<AnyStateMachine>;
+
+/** A result of a guard that an abstract path takes for granted. */
+export type Assumption = {
+  /** The name of the guard, or its condition if that is short. */
+  readonly guard: string;
+  /** The state and the event of the transition, such as `editing submit #1`. */
+  readonly transition: string;
+  readonly holds: boolean;
+};
+
+/** What has happened inside a step. */
+export type Trace = {
+  readonly taken: NamedTransition[];
+  /** The transitions whose guard was false. */
+  readonly refused: NamedTransition[];
+  /** The active states after each microstep. */
+  readonly microsteps: (readonly AnyStateNode[])[];
+  /** The missing data that the step has read. */
+  readonly missing: Set<string>;
+  readonly assumes: Assumption[];
+};
+
+export type Outcome = { readonly trace: Trace } & (
+  | { readonly state: AnyMachineSnapshot }
+  | { readonly cause: unknown }
+);
+
+/** What begins a step: the input of the machine, or an event in a state. */
+export type Trigger =
+  { readonly input: unknown } | { readonly state: AnyMachineSnapshot; readonly event: AnyEventObject };
+
+/** Takes the steps of a search, either in the real machine or in its chart without data. */
+export type Runner = {
+  eventsIn(state: AnyMachineSnapshot): readonly AnyEventObject[];
+  /** The ways in which a step can end. The real machine has one. */
+  run(trigger: Trigger): readonly Outcome[];
+};
+
+export function createTrace(): Trace {
+  return { taken: [], refused: [], microsteps: [], missing: new Set(), assumes: [] };
+}
+
+export function listEventless({ taken }: Trace): NamedTransition[] {
+  return taken.filter(({ event }) => event === null);
+}
+
+export function tryStep(stepper: PureStepper<AnyStateMachine>, trigger: Trigger, trace: Trace): Outcome {
+  try {
+    const { snapshot } =
+      'input' in trigger ? stepper.start(trigger.input) : stepper.step(trigger.state, trigger.event);
+    return { trace, state: snapshot };
+  } catch (cause) {
+    return { trace, cause };
+  }
+}
+
+/** Whether the model leaves the choice of events to the search. A function in `events` makes that choice itself. */
+export function isOpen({ events }: AnyModel): boolean {
+  return typeof events !== 'function';
+}
+
+/** The events to try: with `all`, also those that a state ignores. */
+export function occasionOf(model: AnyModel): Occasion {
+  return model.all && isOpen(model) ? 'any' : 'handled';
+}
+
+/** Runs the machine's own guards and assignments, on the examples of the model. */
+export function createMachineRunner(model: AnyModel): Runner {
+  checkXStateVersion(model.machine, model.machine.id);
+  let trace = createTrace();
+  const machine = withDelayStandIns(model.machine);
+  // The stepper of this project is much faster, but does not report transitions.
+  const stepper = isRecorded(model)
+    ? createRecorder(machine, {
+        onMicrostep(taken, activeStates) {
+          trace.taken.push(...taken);
+          trace.microsteps.push(activeStates);
+        },
+        onGuard(transition, result) {
+          if (!result) trace.refused.push(transition);
+          return result;
+        },
+      })
+    : stepperOf(model.machine);
+
+  function attempt(trigger: Trigger): Outcome {
+    trace = createTrace();
+    const outcome = trackMissing(trace.missing, () => tryStep(stepper, trigger, trace));
+    const lacking = 'cause' in outcome ? findLacking(machine, trigger, messageOf(outcome.cause)) : null;
+    if (lacking !== null) trace.missing.add(describeUnprovided(...lacking));
+    return outcome;
+  }
+
+  function start(input: unknown): Outcome {
+    const isMissing = model.inputs === undefined && readsInput(machine, attempt);
+    const outcome = attempt({ input });
+    if (isMissing) outcome.trace.missing.add(MISSING_INPUT);
+    return outcome;
+  }
+
+  function step(state: AnyMachineSnapshot, event: AnyEventObject): Outcome {
+    const watched = watchedVersionOf(event);
+    const outcome = attempt({ state, event: watched });
+    if ('state' in outcome || watched === event || outcome.trace.missing.size > 0) return outcome;
+    // `structuredClone` refuses the proxy that watches an event.
+    const plain = attempt({ state, event });
+    if ('state' in plain) trackMissing(plain.trace.missing, () => Object.keys(watched));
+    return plain;
+  }
+
+  return {
+    eventsIn: (state) => eventsIn(model, state, occasionOf(model)),
+    run: (trigger) => ['input' in trigger ? start(trigger.input) : step(trigger.state, trigger.event)],
+  };
+}
+
+/** Whether the traces of the real machine list transitions and states. */
+export function isRecorded(model: AnyModel): boolean {
+  return !model.all || isOpen(model) || !isOwnChart(model.machine);
+}
+
+/** Applications often `provide` implementations later. Until then, a step that needs one cannot be taken. */
+function findLacking(
+  { root, implementations }: AnyStateMachine,
+  trigger: Trigger,
+  message: string,
+): [kind: string, name: string] | null {
+  // Only XState's errors show the names that a function uses, as in `spawn('upload')`.
+  const [, guard, logic] = /(?:Guard '(.*)' is|Actor logic '(.*)') not implemented/.exec(message) ?? [];
+  if (guard !== undefined) return ['guard', guard];
+  if (logic !== undefined) return ['actor', logic];
+  const id = /^Unable to send event to actor '(.*)' from/.exec(message)?.[1];
+  if (id === undefined) return null;
+  const { src } =
+    listStates(root)
+      .flatMap(({ config }) => [config.invoke ?? []].flat())
+      .find((one) => one.id === id) ?? {};
+  if (typeof src === 'string' && implementations.actors[src] === undefined) return ['actor', src];
+  // `spawnChild` without an implementation leaves only the id.
+  return 'state' in trigger && id in trigger.state.children && !trigger.state.children[id]
+    ? ['actor', id]
+    : null;
+}
+
+/** XState would fire a timer with an unknown delay at once. */
+function withDelayStandIns(machine: AnyStateMachine): AnyStateMachine {
+  const createStandIn = (name: string) => () => {
+    noteMissing(describeUnprovided('delay', name));
+    throw new Error(`the delay "${name}" has no implementation`);
+  };
+  const { delays } = listUnimplemented(machine);
+  return machine.provide({ delays: Object.fromEntries(delays.map((name) => [name, createStandIn(name)])) });
+}
+
+/** Whether the context factory asks for the input, or the first step uses or stores it. */
+function readsInput({ config }: AnyStateMachine, attempt: (trigger: Trigger) => Outcome): boolean {
+  const outcome = attempt({ input: watchFields({}, () => MISSING_INPUT) });
+  const { missing } = outcome.trace;
+  trackMissing(missing, () => {
+    if ('state' in outcome) collectValues([outcome.state.context]);
+    if (typeof config.context !== 'function') return;
+    const describe = (field: string | null) => (field === 'input' || field === null ? MISSING_INPUT : field);
+    try {
+      config.context(watchFields({ spawn() {} } as never, describe));
+    } catch {
+      // The real start reports its own errors.
+    }
+  });
+  return missing.has(MISSING_INPUT);
+}

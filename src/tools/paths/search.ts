@@ -1,0 +1,294 @@
+import type { AnyEventObject, AnyMachineSnapshot, AnyStateMachine } from 'xstate';
+import { messageOf } from '../../core/util/format.ts';
+import { listChildren } from './children.ts';
+import { isExample, isPromise, listAbandoned } from './events.ts';
+import { Goals } from './goals.ts';
+import { InPlaceChanges } from './in-place.ts';
+import { listLateVisits } from './late.ts';
+import { trackMissing, watchFields } from './missing.ts';
+import type { PartialModel } from './model.ts';
+import { type Pending, pendingOf, serializePending, timerOf, withPending } from './pending.ts';
+import { isRecorded, listEventless, occasionOf, type Runner, type Trace } from './runner.ts';
+import { FieldValues, serializeControlState } from './serialize.ts';
+import { isOwnChart } from './stepper.ts';
+import type { Timers } from './timers.ts';
+import { listMoves, type Move, type Visit } from './visit.ts';
+
+type AnyModel = PartialModel<AnyStateMachine>;
+
+/** A fault of the machine, and the shortest path to it. */
+export type Failure = { readonly text: string; readonly step: Move | Visit; readonly cause?: unknown };
+
+/** The end of a path, and the goals that no earlier path has reached. */
+export type PathEnd = { readonly visit: Visit; readonly goals: readonly string[] };
+
+/** A search that must be complete gets more states than one that only collects a suite. */
+export function getDefaultMaxStates({ invariants, all }: AnyModel): number {
+  return invariants || all ? 20_000 : 1500;
+}
+
+/**
+ * The work for each of `maxStates`, in characters of serialized states. It ends the search of a machine with many events
+ * or a growing list. A limit on time would give other tests on another computer.
+ */
+const WORK_PER_STATE = 1200;
+const WORK_PER_MICROSTEP = 400;
+const WORK_PER_CHILD = 100;
+const WORK_PER_ZONE = 5;
+const WORK_PER_TIMER_TRIPLE = 0.05;
+/** After so many returns to a known state with other times, the search merges the zones of each state. */
+const MAX_EXACT_ZONES = 500;
+/** A machine may start another timer at each click. The search returns to a known state with at most so many per event. */
+export const MAX_TIMERS_PER_EVENT = 2;
+/** Ends a loop of timers without a delay. */
+const MAX_TIMERS_PER_TICK = 100;
+
+/** A breadth-first search of a model. The constructor runs it. */
+export class Search {
+  readonly model: AnyModel;
+  readonly goals: Goals;
+  /** The first path to each state. A state occurs again if its timers or children differ. */
+  readonly visits: Visit[] = [];
+  /** The paths that end with something new: a transition, a guard's result, a state or an example. With `all`, every path. */
+  readonly paths: PathEnd[] = [];
+  /** The last new state for each input. */
+  readonly farthest: Visit[] = [];
+  /** The ids and logic names of all children. */
+  readonly actorNames = new Set<string>();
+  /** The steps that throw, and the broken invariants. */
+  readonly failures = new Map<string, Failure>();
+  /** The first step that reads each piece of missing data. */
+  readonly missing = new Map<string, Move>();
+  /** The steps that throw after their path has read missing data. */
+  readonly excused = new Map<string, Failure>();
+  readonly values = new FieldValues();
+  readonly inPlace: InPlaceChanges;
+  /** The types of the delayed events whose further copies the search has not followed. */
+  readonly crowdedEvents = new Set<string>();
+  isCutOff = false;
+  /** Whether any step has thrown, with or without missing data. */
+  hasBlockedSteps = false;
+  readonly #runner: Runner;
+  readonly #isRecorded: boolean;
+  readonly #inputs: readonly unknown[];
+  readonly #maxStates: number;
+  /** The zones of each state, by its running timers, its ended children and the marks of its path. */
+  readonly #known = new Map<string, Map<string, readonly Timers[]>>();
+  /** The visits whose last step did something new. */
+  readonly #novel = new Set<Visit>();
+  /** The state of each visit, with its running timers and ended children. */
+  readonly #places = new Map<Visit, string>();
+  readonly #expandedPlaces = new Set<string>();
+  #work = 0;
+  #zoneReturns = 0;
+
+  /** @param sought goals after which the search may end; null to find every state */
+  constructor(model: AnyModel, runner: Runner, sought: readonly string[] | null = null) {
+    const { inputs = [undefined], maxStates = getDefaultMaxStates(model) } = model;
+    this.model = model;
+    this.goals = new Goals(model);
+    this.#runner = runner;
+    this.#isRecorded = isRecorded(model);
+    this.#inputs = inputs;
+    this.#maxStates = maxStates * inputs.length;
+    // The charts of this project are pure, and their searches are large.
+    const isPure = isOwnChart(model.machine);
+    this.inPlace = new InPlaceChanges((field) => isPure || model.maxValues?.[field] === 0);
+    this.#run(sought);
+    this.inPlace.checkAll();
+  }
+
+  /** The number of different states. */
+  get states(): number {
+    return this.#known.size;
+  }
+
+  #run(sought: readonly string[] | null): void {
+    const maxWork = Math.max(this.#maxStates, getDefaultMaxStates(this.model)) * WORK_PER_STATE;
+    for (const input of this.#inputs.keys()) this.#take({ input, depth: 0, via: null }, false);
+    for (const from of this.visits) {
+      // Beyond its limit, the search goes on only where it has found something new, to cover the rest of the chart.
+      const isSatisfied = sought?.every((goal) => this.goals.includes(goal)) ?? false;
+      this.isCutOff ||= !isSatisfied && this.#work + 2 * this.values.characters > maxWork;
+      if ((isSatisfied || this.isCutOff) && !this.#novel.has(from)) continue;
+      for (const { id, name } of listChildren(from.state)) this.actorNames.add(id).add(name);
+      const isFirstVisit = from.timing === 'settled' && this.#isFirstAtPlace(from, '');
+      const possible = this.#runner.eventsIn(from.state);
+      for (const event of possible) this.#take(follow(from, event, possible), isFirstVisit);
+    }
+  }
+
+  #isFirstAtPlace(visit: Visit, purpose: string): boolean {
+    if (!this.model.all) return false;
+    const key = `${purpose} ${this.#places.get(visit)}`;
+    return this.#expandedPlaces.size < this.#expandedPlaces.add(key).size;
+  }
+
+  /** @param isWanted whether the step gets a path even if it does nothing new */
+  #take(move: Move, isWanted: boolean): void {
+    for (const { visit, trace } of this.#compute(move)) {
+      const goals = this.goals.cover(visit, trace);
+      const isNovel = this.goals.approachesDone(visit) || goals.length > 0 || move.via === null;
+      for (const state of pendingOf(visit.state).last.passed) this.#checkInvariants({ ...visit, state });
+      this.#checkInvariants(visit);
+      const isKept = isWanted || (move.via === null ? trace.assumes.length > 0 : goals.length > 0);
+      const end = isKept ? this.#settle({ visit, goals }) : null;
+      if (end !== null) this.paths.push(end);
+      const added = this.#add(visit, isNovel);
+      if (added !== null && isNovel) this.#novel.add(added);
+      if (occasionOf(this.model) === 'any') this.#addLatePaths(end?.visit, added);
+    }
+  }
+
+  /** Extends a path until the clock has fired all timers that are due, as far as that is possible. */
+  #settle(end: PathEnd): PathEnd {
+    let { visit, goals } = end;
+    for (let count = 0; visit.timing === 'mid-tick' && count < MAX_TIMERS_PER_TICK; count += 1) {
+      const possible = this.#runner.eventsIn(visit.state);
+      const { timers } = pendingOf(visit.state);
+      const due = possible.find((event) => timers.canFire(timerOf(event) ?? ''));
+      const [next] = due === undefined ? [] : this.#compute(follow(visit, due, possible));
+      if (next === undefined) break;
+      visit = next.visit;
+      goals = [...goals, ...this.goals.cover(visit, next.trace)];
+    }
+    return { visit, goals };
+  }
+
+  /** A cancelled timer is tried after each step that cancels it, and an abandoned promise in each later state. */
+  #addLatePaths(end: Visit | undefined, added: Visit | null): void {
+    const isNew =
+      added?.timing === 'settled' && this.#isFirstAtPlace(added, `late ${idsOf(added.abandoned)}`);
+    for (const visit of listLateVisits(this.model, end, isNew ? added : undefined))
+      this.paths.push({ visit, goals: this.goals.coverEvent(visit) });
+  }
+
+  /** The visits in which a step can end. A step that throws has none. */
+  #compute(move: Move): { readonly visit: Visit; readonly trace: Trace }[] {
+    const { via, input } = move;
+    const trigger =
+      via === null ? { input: this.#inputs[input] } : { state: via.from.state, event: via.event };
+    const earlier = via?.from.missing ?? [];
+    const context = via === null ? this.model.machine.config.context : via.from.state.context;
+    return this.inPlace
+      .watch(Object(context), () => this.#runner.run(trigger))
+      .flatMap((outcome) => {
+        const { trace } = outcome;
+        this.#work += WORK_PER_CHILD * Object.keys(via?.from.state.children ?? {}).length;
+        this.#work += WORK_PER_TIMER_TRIPLE * pendingOf(via?.from.state).timers.running.length ** 3;
+        this.#work += WORK_PER_MICROSTEP * trace.microsteps.length;
+        for (const one of trace.missing) if (!this.missing.has(one)) this.missing.set(one, move);
+        if ('state' in outcome) {
+          const { state } = outcome;
+          const missing = trace.missing.size === 0 ? earlier : [...new Set([...earlier, ...trace.missing])];
+          const marks = { abandoned: this.#listAbandoned(move, state), timing: timingOf(move, state) };
+          const eventless = listEventless(trace);
+          return [{ visit: { ...move, state, missing, assumes: trace.assumes, eventless, ...marks }, trace }];
+        }
+        const { cause } = outcome;
+        this.hasBlockedSteps = true;
+        this.#work += 2 * WORK_PER_MICROSTEP;
+        const key = `${via?.event.type} ${messageOf(cause).replace(/\d+/g, '')}`;
+        if (this.failures.has(key) || trace.missing.size > 0) return [];
+        const isExcused = earlier.length > 0 && !isExample(via!.event) && !this.#throwsWithAnyData(via!);
+        const failures = isExcused ? this.excused : this.failures;
+        if (!failures.has(key))
+          failures.set(key, { text: `A step throws: ${messageOf(cause)}`, step: move, cause });
+        return [];
+      });
+  }
+
+  /** Whether a step after missing data still throws if it sees only the context that this data cannot have affected. */
+  #throwsWithAnyData({ from, event }: NonNullable<Move['via']>): boolean {
+    const clean = listMoves(from).findLast(({ missing }) => missing.length === 0)?.state.context ?? {};
+    // An empty field may be one that the missing data would have filled.
+    const unaffected = Object.entries(from.state.context ?? {}).filter(
+      ([field, value]) => value !== null && value === clean[field],
+    );
+    const context = watchFields(Object.fromEntries(unaffected), () => 'the context');
+    const state = withPending({ ...from.state, context }, pendingOf(from.state));
+    return this.#runner.run({ state, event }).every((one) => 'cause' in one && one.trace.missing.size === 0);
+  }
+
+  #listAbandoned({ via }: Move, state: AnyMachineSnapshot): Visit['abandoned'] {
+    if (via === null || occasionOf(this.model) !== 'any') return [];
+    const abandoned = listAbandoned(via.from.state, via.event, state);
+    const promises = abandoned.filter((child) => isPromise(child, via.from.state));
+    return promises.length > 0 ? promises : via.from.abandoned;
+  }
+
+  #checkInvariants(step: Visit): void {
+    const missing = new Set<string>();
+    for (const [name, holds] of Object.entries(this.model.invariants ?? {})) {
+      const subject = `The invariant "${name}"`;
+      if (this.failures.has(subject)) continue;
+      try {
+        // The context may hold an event or an error that has no example.
+        const result: unknown = trackMissing(missing, () => holds(step.state));
+        if (result && !(result instanceof Promise)) continue;
+        const text = result === false ? 'does not hold' : `returns ${String(result)}, and must return true`;
+        this.failures.set(subject, { text: `${subject} ${text}`, step });
+      } catch (cause) {
+        this.failures.set(subject, { text: `${subject} throws: ${messageOf(cause)}`, step, cause });
+      }
+    }
+    for (const one of missing) if (!this.missing.has(one)) this.missing.set(one, step);
+  }
+
+  /** Queues the end of a path, unless the search knows that state or has reached its limit. */
+  #add(visit: Visit, isNovel: boolean): Visit | null {
+    const { input, state, timing } = visit;
+    const { serialize, maxValues } = this.model;
+    const numbers = serialize ? null : this.values.numbersOf(state.context, maxValues);
+    const key = `${input} ${serialize ? serialize(state) : serializeControlState(state, maxValues !== undefined) + JSON.stringify(numbers)}`;
+    const known = this.#known.get(key) ?? new Map<string, readonly Timers[]>();
+    const pending = pendingOf(state);
+    const crowded = known.size > 0 && !isNovel ? findCrowdedEvent(pending) : undefined;
+    if (crowded !== undefined) {
+      this.crowdedEvents.add(crowded);
+      return null;
+    }
+    const running = serializePending(pending, Boolean(serialize ?? maxValues));
+    const variant = `${running} ${timing} ${visit.missing.length > 0} ${idsOf(visit.abandoned)}`;
+    const zones = known.get(variant) ?? [];
+    if (known.size === 0 || this.#isRecorded) this.#work += key.length + WORK_PER_ZONE * zones.length;
+    if (zones.some((zone) => zone.includes(pending.timers))) return null;
+    this.isCutOff ||= known.size === 0 && this.states >= this.#maxStates;
+    if (this.isCutOff && !isNovel) return null;
+    const all = [...zones, pending.timers];
+    if (zones.length > 0) this.#zoneReturns += 1;
+    const isExact = zones.length === 0 || this.#zoneReturns <= MAX_EXACT_ZONES;
+    const merged = isExact ? null : all.reduce((wide, zone) => wide.widen(zone));
+    const added = merged
+      ? { ...visit, state: withPending(state, { ...pending, timers: merged.wait() }) }
+      : visit;
+    if (known.size === 0 && timing === 'settled') this.farthest[input] = added;
+    this.#known.set(key, known.set(variant, merged ? [merged] : all));
+    if (this.model.all) this.#places.set(added, `${key} ${running}`);
+    this.visits.push(added);
+    return added;
+  }
+}
+
+function follow(from: Visit, event: AnyEventObject, possible: readonly AnyEventObject[]): Move {
+  return { input: from.input, depth: from.depth + 1, via: { from, event, possible } };
+}
+
+function idsOf(items: readonly { readonly id: string }[]): string {
+  return items.map(({ id }) => id).join();
+}
+
+/** The type of an event for which the last step has started a timer, and which now has too many. */
+function findCrowdedEvent({ scheduled, last }: Pending): string | undefined {
+  const types = [...scheduled.values()].map(({ event }) => event.type);
+  return last.timers
+    .map(({ id }) => scheduled.get(id)?.event.type)
+    .find((type) => types.filter((other) => other === type).length > MAX_TIMERS_PER_EVENT);
+}
+
+function timingOf({ via }: Move, state: AnyMachineSnapshot): Visit['timing'] {
+  if (via === null) return 'settled';
+  if (via.from.timing === 'undrivable') return 'undrivable';
+  if (timerOf(via.event) === undefined) return via.from.timing === 'settled' ? 'settled' : 'undrivable';
+  return state.status === 'active' && pendingOf(state).timers.isAnyDue ? 'mid-tick' : 'settled';
+}

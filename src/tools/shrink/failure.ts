@@ -1,0 +1,95 @@
+import { max } from 'd3-array';
+import type { Diagnosis } from '../../core/trace/format.ts';
+import { roundTime } from '../../core/trace/tracer.ts';
+import { formatSeconds } from '../../core/util/format.ts';
+import { describeOperation } from '../histories/explanation.ts';
+import type { Contradiction, HistoryEvent } from '../histories/index.ts';
+import type { RecordedOperation } from '../histories/operations.ts';
+import { originOf } from '../histories/problems.ts';
+import { simulatedNodes } from '../simulator/options.ts';
+import type { RunResult, SimulatedRun } from '../simulator/run.ts';
+import { type Row, stepText } from '../steps/print.ts';
+import { hasFinalReads, type Workload } from '../workloads/workload.ts';
+
+/** What a failed run has violated. */
+
+const MAX_OPERATIONS = 12;
+
+/** Whether the failure is a finding about the whole run, and not an error that has ended it. */
+export function isFromHistory({ cause }: RunResult): boolean {
+  return cause?.kind === 'anomaly';
+}
+
+/** Equal for two runs that violate the same property, whichever nodes and values they name; null for a run that passes. */
+export function kindOfFailure({ cause }: RunResult): string | null {
+  if (cause === null) return null;
+  // A replay draws other bursts, so a busy node may lose a request of another type.
+  if (cause.kind === 'missing-reply') return cause.kind;
+  // The checker of echo reports a missing reply itself, but only in a run without faults.
+  if (cause.kind === 'anomaly' && cause.type === 'missing-echo') return 'missing-reply';
+  return Object.values(cause).join(' ');
+}
+
+/** When the history had all operations that show the failure; infinite if it is not a failure of the history. */
+export function findEvidentMs(result: RunResult, workload: Workload): number {
+  if (!isFromHistory(result)) return Number.POSITIVE_INFINITY;
+  const named = hasFinalReads(workload) ? undefined : result.verdict.contradictions[0]?.operations;
+  const events = named?.map(({ invocation, completion }) => completion ?? invocation) ?? result.history;
+  return (
+    max(events, ({ process, timeMs }) => (process === 'nemesis' ? null : timeMs)) ?? Number.POSITIVE_INFINITY
+  );
+}
+
+/** When a finished run had shown its failure. */
+export function findFailedMs({ workload, schedule }: SimulatedRun<object>, result: RunResult): number {
+  return Math.min(findEvidentMs(result, workload), schedule.nowMs);
+}
+
+/** The invocation of the request that never got its reply, if that is the failure. */
+export function findForgotten({ cause, history }: RunResult): HistoryEvent | undefined {
+  if (cause?.kind !== 'missing-reply') return undefined;
+  const { client: waiting, beganMs = Number.POSITIVE_INFINITY } = cause.call;
+  return history.findLast(
+    ({ type, client, timeMs }) => type === 'invoke' && client === waiting && timeMs <= beganMs,
+  );
+}
+
+/** The violated rule and how it was violated, with the nodes, the steps and the operations involved. */
+export function createDiagnosis(result: RunResult, rows: readonly Row[], failedMs: number): Diagnosis {
+  const names = simulatedNodes(result.options);
+  const failure = result.failure!;
+  const contradiction = isFromHistory(result) ? result.verdict.contradictions[0] : undefined;
+  const sentences = contradiction === undefined ? failure.split(/\. (.*)/s, 2) : [failure];
+  if (contradiction !== undefined && !failure.includes(contradiction.title))
+    sentences.push(contradiction.title);
+  const summary = sentences.map((sentence) => sentence.replace(/\.?$/, '.'));
+  return {
+    summary,
+    nodes: [...new Set(summary.join(' ').match(/\bn\d+\b/g))].filter((name) => names.includes(name)),
+    index: null,
+    t: roundTime(failedMs),
+    steps: rows.map((row) => ({ t: roundTime(row.timeMs!), text: stepText(row, ' · ') })),
+    ...(contradiction && { operations: describeOperations(contradiction) }),
+  };
+}
+
+/** One line for each operation, with the reason why it must precede the next one if they form a cycle. */
+function describeOperations({ operations, labels, remarks, cycle }: Contradiction): string[] {
+  const lines = operations.map((operation, i) => {
+    const when = describeTimes(operation);
+    const text =
+      labels === undefined
+        ? describeOperation(operation, when)
+        : `${labels[i]}  (${originOf(operation, when)})`;
+    const remark = cycle?.[i]?.reason ?? remarks?.[i];
+    return remark === undefined ? text : `${text}: ${remark}`;
+  });
+  const hidden = lines.length - MAX_OPERATIONS;
+  return hidden > 0 ? [`… ${hidden} earlier`, ...lines.slice(hidden)] : lines;
+}
+
+/** The times of an operation, in the format of the steps. */
+function describeTimes({ invocation, completion, outcome }: RecordedOperation): string {
+  const from = formatSeconds(invocation.timeMs, 3);
+  return outcome === 'info' ? `from ${from}` : `${from} to ${formatSeconds(completion!.timeMs, 3)}`;
+}

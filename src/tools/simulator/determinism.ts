@@ -1,0 +1,96 @@
+import type { AnyMachineSnapshot } from 'xstate';
+import { withoutConsole } from '../../core/host/virtual-globals.ts';
+import { ACCELERATOR_DIFFERS, isAcceleratorWrong } from '../../core/maelstrom/protocol/acceleration.ts';
+import type { ProtocolDefinition } from '../../core/maelstrom/protocol/definition.ts';
+import { type Cause, NodeActor, type NodeStep } from '../../core/maelstrom/protocol/node-actor.ts';
+import { isActorRef } from '../../core/maelstrom/protocol/values.ts';
+import { stateText } from '../../core/runtime/plain-data.ts';
+
+type Recorded = { readonly cause: Cause; readonly step: NodeStep; readonly number: number };
+
+/** Limits the memory of a long run, because a step keeps its snapshots. */
+const MAX_RECORDED_STEPS = 5000;
+
+const NOT_DETERMINISTIC =
+  'the chart is not deterministic. The same events led to another result; move variables that change into the context';
+
+/**
+ * Finds a chart that depends on state outside its node, and a mistake of the accelerator: a new actor in stock XState must
+ * repeat the node's steps exactly.
+ */
+export class DeterminismChecker {
+  readonly #protocol: ProtocolDefinition;
+  /** The steps that followed each start of a node. */
+  readonly #incarnations = new Map<NodeActor, { readonly id: string; readonly steps: Recorded[] }>();
+  #recorded = 0;
+
+  constructor(protocol: ProtocolDefinition) {
+    this.#protocol = protocol;
+  }
+
+  record(id: string, cause: Cause, step: NodeStep, actor: NodeActor): void {
+    if (++this.#recorded > MAX_RECORDED_STEPS) return;
+    if (cause.type === 'start') this.#incarnations.set(actor, { id, steps: [] });
+    this.#incarnations.get(actor)?.steps.push({ cause, step, number: this.#recorded });
+  }
+
+  /**
+   * @param maxSteps how many of the run's first steps are repeated
+   * @returns a description of the first step that has another result; null if there is none
+   */
+  check(maxSteps = MAX_RECORDED_STEPS): string | null {
+    for (const { id, steps } of this.#incarnations.values()) {
+      const differing = this.#findDiffering(
+        steps.filter(({ number }) => number <= maxSteps),
+        false,
+      );
+      if (differing === undefined) continue;
+      const { before, snapshot, event, machine } = differing.step.transitions[0] ?? {};
+      const state = stateText(Object(before ?? snapshot).value ?? {}) || machine?.id;
+      const upToThere = steps.slice(0, steps.indexOf(differing) + 1);
+      const isOurs = isAcceleratorWrong(
+        (isAccelerated) => this.#findDiffering(upToThere, isAccelerated) === undefined,
+      );
+      return `${id}, in state "${state}" on event "${event?.type}": ${isOurs ? ACCELERATOR_DIFFERS : NOT_DETERMINISTIC}`;
+    }
+    return null;
+  }
+
+  #findDiffering(steps: readonly Recorded[], isAccelerated: boolean): Recorded | undefined {
+    const actor = new NodeActor(this.#protocol, { isStrict: true, isAccelerated });
+    const matched = new Map<object, object>();
+    return withoutConsole(() => steps.find((one) => !repeats(actor, one, matched)));
+  }
+}
+
+function repeats(actor: NodeActor, { cause, step }: Recorded, matched: Map<object, object>): boolean {
+  const readings = step.readings.values();
+  try {
+    const again = actor.step(cause, () => readings.next().value ?? 0);
+    return isEqual(resultOf(step), resultOf(again), matched);
+  } catch {
+    return false;
+  }
+}
+
+function resultOf({ sent, completion, timers, transitions }: NodeStep): unknown {
+  const snapshots = transitions.map(({ snapshot }) => snapshot as AnyMachineSnapshot | null);
+  return [sent, completion, timers, snapshots.map((snapshot) => [snapshot?.value, snapshot?.context])];
+}
+
+/** @param matched the pairs that were compared before. Contexts are frozen, and share their unchanged parts */
+function isEqual(a: unknown, b: unknown, matched: Map<object, object>): boolean {
+  if (typeof a !== 'object' || typeof b !== 'object' || a === null || b === null)
+    return typeof a === 'symbol' ? String(a) === String(b) : Object.is(a, b);
+  if (a === b || matched.get(a) === b) return true;
+  matched.set(a, b);
+  const [ours, theirs] = [partsOf(a), partsOf(b)];
+  return ours.length === theirs.length && ours.every((part, index) => isEqual(part, theirs[index], matched));
+}
+
+function partsOf(value: object): readonly unknown[] {
+  if (Array.isArray(value)) return value;
+  if (isActorRef(value)) return [value.id];
+  if (value instanceof Map || value instanceof Set) return [...value.keys(), ...value.values()];
+  return (Object.keys(value) as unknown[]).concat(Object.values(value));
+}

@@ -1,0 +1,66 @@
+import {
+  type ChartModel,
+  type StateModel,
+  type TransitionModel,
+  withInner,
+} from '../../../../core/runtime/introspection/model.ts';
+import type { BoxContent } from './content.ts';
+
+/**
+ * The ids of the marks inside a state: the dot that points to its initial state, and the box "any state", from which
+ * arrows to inner states start.
+ */
+export const dotOf = (state: StateModel) => `${state.id}#initial`;
+export const anyOf = (state: StateModel) => `${state.id}#any`;
+
+/** The arrows of a drawing. All transitions from one state to another share an arrow. */
+export type Arrow = {
+  readonly source: StateModel;
+  /** The id of the element at which it starts: the state, or its box "any state". */
+  readonly from: string;
+  /** One line for each target state. */
+  readonly lines: readonly {
+    readonly id: string;
+    readonly to: string;
+    /** Whether it leads to an earlier state of the chart. */
+    readonly isBack: boolean;
+  }[];
+  readonly transitions: readonly TransitionModel[];
+  readonly label: BoxContent;
+};
+
+export function arrowsOf(
+  { root, isOverview }: ChartModel,
+  label: (transitions: readonly TransitionModel[]) => BoxContent,
+): Arrow[] {
+  const all = withInner(root);
+  const order = new Map(all.map(({ id }, index) => [id, index]));
+  const placeOf = (id: string) => order.get(id) ?? 0;
+  return all.flatMap((source) =>
+    groupsOf(source).map(([targets, transitions], index) => {
+      const isInward = targets.every((target) => target.startsWith(`${source.id}.`));
+      return {
+        source,
+        from: isInward ? anyOf(source) : source.id,
+        lines: targets.map((to, line) => ({
+          id: `${source.id}#${index}.${line}`,
+          to,
+          isBack: isInward ? isOverview && to === source.initialId : placeOf(to) < placeOf(source.id),
+        })),
+        transitions,
+        label: label(transitions),
+      };
+    }),
+  );
+}
+
+/** Groups the transitions of a state by their targets. */
+function groupsOf({ transitions }: StateModel): [readonly string[], TransitionModel[]][] {
+  const groups = new Map<string, [readonly string[], TransitionModel[]]>();
+  for (const transition of transitions.filter(({ targets }) => targets.length > 0)) {
+    const key = transition.targetIds.join(' ');
+    const group = groups.get(key) ?? [transition.targetIds, []];
+    groups.set(key, [group[0], [...group[1], transition]]);
+  }
+  return [...groups.values()];
+}

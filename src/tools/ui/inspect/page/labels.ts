@@ -1,0 +1,39 @@
+import { durationText } from '../../../../core/runtime/introspection/labels.ts';
+import type { StateValue } from '../../../../core/trace/format.ts';
+import { activeIds } from '../../../../core/trace/world.ts';
+import { describeBody } from '../../../steps/values.ts';
+
+/** The innermost active states: `leader.serving`, or `bold.on, italic.off` in parallel states. */
+export function stateText(chart: string, state: StateValue): string {
+  const ids = activeIds(chart, state).slice(1);
+  const inner = ids.filter((id) => !ids.some((other) => other.startsWith(`${id}.`)));
+  return inner.map((id) => id.slice(chart.length + 1)).join(', ');
+}
+
+/** An event's type for people. XState's own types contain the ids of actors and states. */
+export function eventTypeText(type: string): string {
+  const [, kind = '', rest = ''] = /^xstate\.([a-z]+)\.?(.*)$/.exec(type) ?? [];
+  if (kind === '') return type;
+  if (kind === 'init') return 'start';
+  if (kind !== 'after') return /^(promise|observable)$/.test(kind) ? rest : kind;
+  const [delay = ''] = rest.split('.');
+  return `after ${Number.isNaN(Number(delay)) ? delay : durationText(Number(delay))}`;
+}
+
+/** The style of an element in the colour of a role or of a group of messages. */
+export function tint(name: string): { readonly [property: string]: string } {
+  return { '--c': `var(--${name}, var(--other))` };
+}
+
+/** The label of a running timer. @param name the path of its actor, and its id */
+export function timerText(name: string): string {
+  const [, child, id] = /^node(?:\/(.*?))?:? (.*)/.exec(name) ?? [];
+  if (id === undefined) return name;
+  const label = id.startsWith('xstate.after.') ? eventTypeText(id) : `after the delay "${id}"`;
+  return child === undefined ? label : `${label} in ${child}`;
+}
+
+/** The fields of a message, without those that only address it. */
+export function fieldsText(body: object = {}): string {
+  return describeBody({ ...body, type: '' });
+}

@@ -1,0 +1,112 @@
+import { catchError, of, repeat, type Subscription, takeWhile } from 'rxjs';
+import { fromJson } from '../../../../../machines/json.ts';
+import { parseHeader, parseRecord } from '../../../../core/trace/reader.ts';
+import { type WorldJson, worldFromJson } from '../../../../core/trace/world.ts';
+import { abortable } from '../../../../core/util/abort.ts';
+import type { Recording } from './recording.ts';
+
+/**
+ * The sources of a recording: a server, a file, or the page itself. All of them send JSON lines: the
+ * header, the records, `{"before":…}` with the state of the cluster after a gap, and `{"end":true}`.
+ */
+
+/** How long to wait before the next attempt to reach the server. */
+const RETRY_MS = 1000;
+
+/** Receives records from the program that served this page. When it has ended and is started again, it continues. */
+export function listenTo(
+  open: (signal: AbortSignal) => Promise<Response>,
+  recording: Recording,
+): Subscription {
+  const read = async (signal: AbortSignal) => {
+    const response = await open(signal);
+    if (!response.ok || response.body === null) return false;
+    await readAll(response.body, new LineReader(recording, 'live')).catch(() => {});
+    if (recording.ended || signal.aborted) return true;
+    recording.finish();
+    return false;
+  };
+  return abortable(read)
+    .pipe(
+      catchError(() => of(false)),
+      repeat({ delay: RETRY_MS }),
+      takeWhile((isOver) => !isOver),
+    )
+    .subscribe();
+}
+
+/** Reads a trace file that the user has selected, in pieces. */
+export async function readFile(file: File, recording: Recording): Promise<void> {
+  const reader = new LineReader(recording, file.name);
+  await readAll(file.stream(), reader);
+  reader.end();
+}
+
+/** Reads a trace that was written into the page. */
+export function readEmbedded(text: string, recording: Recording): void {
+  const reader = new LineReader(recording, 'embedded in this page');
+  reader.push(text);
+  reader.end();
+}
+
+async function readAll(bytes: ReadableStream<Uint8Array<ArrayBuffer>>, reader: LineReader): Promise<void> {
+  const stream = bytes.pipeThrough(new TextDecoderStream()).getReader();
+  for (;;) {
+    const { done, value } = await stream.read();
+    if (done) return;
+    reader.push(value);
+  }
+}
+
+export class LineReader {
+  readonly #recording: Recording;
+  readonly #name: string;
+  #rest = '';
+  #number = 0;
+  #isTrace = false;
+
+  constructor(recording: Recording, name: string) {
+    this.#recording = recording;
+    this.#name = name;
+  }
+
+  push(text: string): void {
+    const lines = (this.#rest + text).split('\n');
+    this.#rest = lines.pop() ?? '';
+    for (const line of lines) this.#take(line);
+  }
+
+  end(): void {
+    if (this.#rest !== '') this.#take(this.#rest);
+    if (this.#number === 0) this.#recording.problem(`${this.#name} is empty`);
+    if (this.#isTrace) this.#recording.finish();
+  }
+
+  #take(line: string): void {
+    if (line.trim() === '') return;
+    this.#number += 1;
+    if (this.#number === 1 || (this.#recording.isManual && line.startsWith('{"format":')))
+      return this.#begin(line);
+    // Records cannot be read without a valid header.
+    if (!this.#isTrace) return;
+    if (line.startsWith('{"before":')) {
+      const { before, missed, world } = fromJson(line) as Base;
+      this.#recording.rebase(before, missed, worldFromJson(world));
+    } else if (line === '{"end":true}') {
+      this.#recording.finish();
+    } else {
+      const record = parseRecord(line);
+      if ('problem' in record) this.#recording.problem(`line ${this.#number} ${record.problem}`);
+      else this.#recording.append(record);
+    }
+  }
+
+  #begin(line: string): void {
+    const header = parseHeader(line);
+    this.#isTrace = !('problem' in header);
+    if ('problem' in header) this.#recording.problem(`${this.#name} ${header.problem}`);
+    else this.#recording.begin(header);
+  }
+}
+
+type Base = { readonly before: number; readonly missed: number; readonly world: WorldJson };

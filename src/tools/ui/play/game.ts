@@ -1,0 +1,202 @@
+import type { SimulationOptions } from '../../simulator/options.ts';
+import type { PlaygroundLink } from './link.ts';
+import { PlaySession } from './session.ts';
+import { type Clip, clipsOf, type Story } from './stories/story.ts';
+
+/** At the automatic speed, the slowest message with words takes this real time. Between such messages, time is faster. */
+const READABLE_MS = 1100;
+const MIN_SPEED = 0.01;
+const QUIET_SPEED = 0.14;
+/** The most events in one frame, so that the page stays responsive while it plays or seeks. */
+const EVENTS_PER_FRAME = 1500;
+/** The events that are simulated ahead in one frame while the run plays. More would make it stutter. */
+const EVENTS_AHEAD = 150;
+/** The most events before the first frame. */
+const EVENTS_AT_OPENING = 200_000;
+/** A run of at most this many seconds is simulated ahead, so that the page can show how it ends. */
+const FORESEEN_SECONDS = 60;
+/** A step that finds no event ends after this time. */
+const LONGEST_STEP_MS = 1000;
+/** How much longer `prolong` makes a run. */
+const MORE_SECONDS = 300;
+const NEVER = Number.POSITIVE_INFINITY;
+
+/** The place of the reader in a story. After the last scene comes the question. */
+export type Reading = {
+  readonly story: Story;
+  readonly clips: readonly Clip[];
+  readonly index: number;
+  isSolved: boolean;
+};
+
+/** The state of the page: a session, the passing of its time, and a story. It uses no DOM. */
+export class Game {
+  /** The run at the moment that is shown. */
+  session: PlaySession;
+  /** The same run at the latest moment that is known. */
+  furthest: PlaySession;
+  isPlaying: boolean;
+  /** Virtual seconds in a real second; null for the automatic speed. */
+  speed: number | null = null;
+  reading: Reading | null = null;
+  /** Increases with every change, so that the page knows when to draw. */
+  version = 0;
+  /** The time that the session has to reach as fast as it can; null if it is there. */
+  soughtMs: number | null;
+  #pausesMs = NEVER;
+
+  constructor({ options, atMs }: Omit<PlaygroundLink, 'story'>) {
+    this.session = new PlaySession(options);
+    this.furthest = this.session;
+    this.soughtMs = atMs;
+    this.isPlaying = atMs === null;
+    this.#catchUp(EVENTS_AT_OPENING);
+  }
+
+  /** Whether moves have an effect now. They have none while the cluster recovers at the end. */
+  get takesMoves(): boolean {
+    const { run, nowMs, options } = this.session;
+    return !run.isOver && nowMs < options.seconds * 1000;
+  }
+
+  /** Does the work of one frame. @param elapsedMs the real time since the last frame */
+  tick(elapsedMs: number): void {
+    if (this.soughtMs !== null) this.#catchUp(EVENTS_PER_FRAME);
+    else if (this.isPlaying) this.#pass(elapsedMs);
+    this.#lookAhead();
+    const { reading } = this;
+    if (reading?.isSolved === false && this.#question?.isSolved(this.session)) {
+      reading.isSolved = true;
+      this.pause();
+    }
+  }
+
+  pause(): void {
+    this.isPlaying = false;
+    this.version += 1;
+  }
+
+  /** Plays or pauses. A run that is over begins again. */
+  toggle(): void {
+    if (this.isPlaying) return this.pause();
+    if (this.session.run.isOver) this.seek(0);
+    if (this.session.nowMs >= this.#pausesMs) this.#pausesMs = NEVER;
+    if (this.speed === 0) this.speed = null;
+    this.isPlaying = true;
+  }
+
+  /** Pauses at this virtual time in milliseconds. An earlier time is reached by replaying the run. */
+  seek(ms: number): void {
+    if (ms < this.session.nowMs) this.session = new PlaySession(this.session.options);
+    this.soughtMs = ms;
+    this.pause();
+    this.#catchUp(EVENTS_PER_FRAME);
+  }
+
+  /** Goes to the next or the previous note. A small step also stops where a message arrives. */
+  step(direction: -1 | 1, isSmall: boolean): void {
+    const { session } = this;
+    const { nowMs, notes } = session;
+    const arrivals = isSmall ? session.arrivalsMs : [];
+    if (direction < 0) {
+      const noteMs = notes.findLast(({ atMs }) => atMs < nowMs)?.atMs ?? 0;
+      return this.seek(arrivals.reduce((latest, ms) => (ms < nowMs && ms > latest ? ms : latest), noteMs));
+    }
+    const count = notes.length;
+    session.advance(nowMs + LONGEST_STEP_MS, () => notes.length > count || arrivals.includes(session.nowMs));
+    this.seek(session.nowMs);
+  }
+
+  /** Makes moves now, and plays the future that follows from them. @param moves as `PlaySession.play` takes them */
+  play(...moves: readonly string[]): void {
+    if (!this.takesMoves || moves.length === 0) return;
+    this.#show(this.session.play(moves));
+    const waitsFor = this.#question?.waitsFor ?? '';
+    if (this.speed !== 0) this.isPlaying ||= moves.some((move) => move.startsWith(waitsFor));
+  }
+
+  /** Ends load and faults now, lets the cluster recover, and checks the run. */
+  finish(): void {
+    const { options, nowMs } = this.session;
+    const moves = (options.moves ?? []).filter(({ atMs }) => atMs <= nowMs);
+    this.open({ ...options, moves, seconds: Math.ceil(nowMs / 100 + 0.01) / 10 }, NEVER);
+  }
+
+  /** Undoes the end of load and faults, and plays on from there. */
+  prolong(): void {
+    const { options } = this.session;
+    this.open({ ...options, seconds: Math.ceil(options.seconds) + MORE_SECONDS }, options.seconds * 1000);
+    this.isPlaying = true;
+  }
+
+  /** Shows another run, paused at this time. */
+  open(options: SimulationOptions, atMs: number): void {
+    this.#show(new PlaySession(options));
+    this.seek(atMs);
+  }
+
+  /** Plays a scene of a story, or sets up its question. What the reader has changed before is undone. */
+  read(story: Story, index: number): void {
+    const clips = this.reading?.story === story ? this.reading.clips : clipsOf(story);
+    const { options, fromMs, toMs } = clips[index]!;
+    this.reading = { story, clips, index, isSolved: false };
+    this.open(options, fromMs);
+    this.#pausesMs = toMs;
+    this.isPlaying = this.#question === null && this.speed !== 0;
+  }
+
+  get #question(): Story['question'] | null {
+    const { reading } = this;
+    return reading !== null && reading.index === reading.story.scenes.length ? reading.story.question : null;
+  }
+
+  #show(session: PlaySession): void {
+    this.session = session;
+    this.furthest = session;
+    this.soughtMs = null;
+    this.#pausesMs = NEVER;
+    this.version += 1;
+  }
+
+  #pass(elapsedMs: number): void {
+    const { session } = this;
+    const hasWords = () => session.transits.some(({ text }) => text !== '');
+    const readable = Math.max(MIN_SPEED, session.options.maxDelayMs / READABLE_MS);
+    const speed = this.speed ?? (hasWords() ? readable : QUIET_SPEED);
+    this.#advance(session, Math.min(this.#pausesMs, session.nowMs + elapsedMs * speed), EVENTS_PER_FRAME);
+    if (session.run.isOver || session.nowMs >= this.#pausesMs) this.pause();
+  }
+
+  #catchUp(events: number): void {
+    if (this.soughtMs !== null && this.#advance(this.session, this.soughtMs, events)) this.soughtMs = null;
+  }
+
+  #lookAhead(): void {
+    const { options } = this.session;
+    if (options.seconds > FORESEEN_SECONDS || this.furthest.run.isOver || this.soughtMs !== null) return;
+    if (this.furthest === this.session) this.furthest = new PlaySession(options);
+    this.#advance(this.furthest, NEVER, this.isPlaying ? EVENTS_AHEAD : EVENTS_PER_FRAME);
+  }
+
+  /** @returns whether so many events were enough */
+  #advance(session: PlaySession, toMs: number, events: number): boolean {
+    let left = Math.ceil(events / weightOf(session.options));
+    session.advance(toMs, () => {
+      left -= 1;
+      return left === 0;
+    });
+    if (
+      session.nowMs > this.furthest.nowMs &&
+      (session.run.isOver || session.options.seconds > FORESEEN_SECONDS)
+    ) {
+      this.furthest = session;
+    }
+    this.version += 1;
+    return left > 0;
+  }
+}
+
+/** Estimates how many usual events cost as much as one of this run. A link can ask for 25 nodes and values of 10 MB. */
+function weightOf({ nodes, valueBytes, opsPerSecond }: SimulationOptions): number {
+  return Math.max(1, nodes / 5) * Math.max(1, valueBytes / 10_000) * Math.max(1, opsPerSecond / 500);
+}

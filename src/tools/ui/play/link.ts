@@ -1,0 +1,51 @@
+import { inWords, numberOption, UsageError } from '../../../core/util/usage.ts';
+import type { SimulationOptions } from '../../simulator/options.ts';
+import { checkNames, optionsFor, RUN_OPTIONS, readFixed } from '../../simulator/read-options.ts';
+
+/** Five nodes without random faults or clients. Messages are slow enough to be followed with the eye. */
+const PLAYGROUND =
+  'seed=18&workload=lin-kv&nodes=5&time-limit=300&rate=0&key-count=1&value-bytes=0&min-delay-ms=20&max-delay-ms=32' +
+  '&client-delay-ms=30&sync-ms=8&checkpoint-entries=10000&nemesis=none';
+
+const PAGE_OPTIONS = ['t', 'run', 'story'];
+
+/** What a link asks for. */
+export type PlaygroundLink = {
+  readonly options: SimulationOptions;
+  /** The virtual time at which the page opens, paused; Infinity for the end of the run; null if it plays. */
+  readonly atMs: number | null;
+  readonly story: string | null;
+};
+
+/**
+ * Reads the part of a link after `#`. With a seed, it means the same as these options of `actorum sim`. Without one,
+ * the options change the playground, in which a client writes.
+ * @throws UsageError that names the wrong option
+ */
+export function readLink(text: string): PlaygroundLink {
+  const given = Object.fromEntries(new URLSearchParams(text));
+  const allowed = [...RUN_OPTIONS, ...PAGE_OPTIONS];
+  const unknown = Object.keys(given).find((name) => !allowed.includes(name));
+  if (unknown !== undefined)
+    throw new UsageError(`there is no option "${unknown}"`, `a link takes ${inWords(allowed)}`);
+  // Only stores of keys take the plain writes of a move.
+  const load = (given.workload ?? 'lin-kv').endsWith('-kv') ? 'moves=700:writer:500' : 'rate=4';
+  const atMs = given.t === undefined ? null : numberOption('t', given.t, { min: 0, max: 1e9 });
+  return {
+    options: given.seed === undefined ? playground(`${load}&${text}`) : optionsOf(given),
+    atMs: given.run === '1' ? Number.POSITIVE_INFINITY : atMs,
+    story: given.story ?? null,
+  };
+}
+
+/** The options of the playground. @param changes options in the format of a link */
+export function playground(changes: string): SimulationOptions {
+  return optionsOf(Object.fromEntries(new URLSearchParams(`${PLAYGROUND}&${changes}`)));
+}
+
+function optionsOf(given: { readonly [name: string]: string }): SimulationOptions {
+  const seed = numberOption('--seed', given.seed ?? '', { min: 0, max: 2 ** 32 - 1, whole: true });
+  const options = optionsFor({ fixed: readFixed(given) }, seed);
+  checkNames(options);
+  return options;
+}

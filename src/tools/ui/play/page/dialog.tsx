@@ -1,0 +1,93 @@
+import { useLayoutEffect, useRef, useState } from 'preact/hooks';
+import { replayCommand } from '../../../simulator/options.ts';
+import { findGuardSource, findTransitionSource, type Passage, type Sources } from '../code.ts';
+import { addressOf, type Props } from './view.ts';
+
+/** The files of machines/raft/, from the build. */
+declare const RAFT_SOURCES: Sources;
+
+/** The link of the session, or the code of a transition. */
+export function Dialog({ game: { session }, view: { dialog }, setView }: Props) {
+  const ref = useRef<HTMLDialogElement>(null);
+  useLayoutEffect(() => ref.current?.showModal(), []);
+  const { rule, text = 'Share this moment' } = (dialog === 'share' ? null : dialog) ?? {};
+  return (
+    <dialog ref={ref} class="card" aria-label={text} onClose={() => setView({ dialog: null })}>
+      <form method="dialog">
+        <h2>{text}</h2>
+        <button type="submit">Close</button>
+      </form>
+      {rule === undefined ? (
+        <>
+          <Copy label="This link replays everything that you did" text={addressOf(session)} />
+          <Copy label="The same run in a terminal" text={replayCommand(session.options)} />
+        </>
+      ) : (
+        <>
+          {session.options.bug ? (
+            <p class="bad">
+              This is the correct code. src/tools/simulator/planted-bugs.ts has the planted bug.
+            </p>
+          ) : null}
+          <Code title="The transition" passage={findTransitionSource(rule, RAFT_SOURCES)} margin={3} />
+          {rule.guard === '' ? null : (
+            <Code title="Its condition" passage={findGuardSource(rule.guard, RAFT_SOURCES)} margin={0} />
+          )}
+        </>
+      )}
+    </dialog>
+  );
+}
+
+function Copy({ label, text }: { readonly label: string; readonly text: string }) {
+  const [state, setState] = useState('Copy');
+  const copy = async () => {
+    try {
+      await navigator.clipboard.writeText(text);
+      setState('Copied');
+    } catch {
+      setState('Copy it by hand');
+    }
+  };
+  return (
+    <div class="copy">
+      <label>
+        {label}
+        <input readOnly value={text} onFocus={({ currentTarget }) => currentTarget.select()} />
+      </label>
+      <button type="button" class="main" aria-live="polite" onClick={copy}>
+        {state}
+      </button>
+    </div>
+  );
+}
+
+/** @param props.margin the number of lines before and after the passage */
+function Code({
+  title,
+  passage: { file, first, last },
+  margin,
+}: {
+  readonly title: string;
+  readonly passage: Passage;
+  readonly margin: number;
+}) {
+  const lines = (RAFT_SOURCES[file] ?? '').split('\n').map((text, at) => ({ text, number: at + 1 }));
+  return (
+    <>
+      <h3>
+        {title} <code>{`${file}:${first}`}</code>
+      </h3>
+      <pre>
+        {lines.slice(Math.max(0, first - 1 - margin), last + margin).map(({ text, number }) => (
+          <div
+            key={number}
+            class={margin > 0 && number >= first && number <= last ? 'source marked' : 'source'}
+          >
+            <i>{String(number).padStart(4)}</i> {text}
+          </div>
+        ))}
+      </pre>
+    </>
+  );
+}

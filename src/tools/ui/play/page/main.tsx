@@ -1,0 +1,60 @@
+import { render } from 'preact';
+import { isUsageError } from '../../../../core/util/usage.ts';
+import { Game } from '../game.ts';
+import { readLink } from '../link.ts';
+import { storyNamed } from '../stories/index.ts';
+import { App, InvalidLinkPage } from './app.tsx';
+import { addressOf } from './view.ts';
+
+/** The playground opens just before the first write of its client, when it has a leader. */
+const OPENING_MS = 695;
+/** A longer pause between two frames, as in a hidden tab, does not pass in the run. */
+const LONGEST_FRAME_MS = 100;
+
+const root = document.getElementById('root')!;
+let game: Game | null = null;
+/** The options that the address of the page stands for. */
+let addressed: unknown = null;
+
+function open(): void {
+  const text = location.hash.slice(1);
+  render(null, root);
+  game = null;
+  try {
+    const link = readLink(text);
+    const story = link.story === null ? null : storyNamed(link.story);
+    game = new Game(link);
+    addressed = link.options;
+    if (story !== null) game.read(story, 0);
+    if (text === '') {
+      game.session.advance(OPENING_MS);
+      game.isPlaying = !matchMedia('(prefers-reduced-motion: reduce)').matches;
+    }
+    render(<App game={game} />, root);
+  } catch (error) {
+    if (!isUsageError(error)) throw error;
+    render(<InvalidLinkPage text={`${error.message}; ${error.hint}.`.replaceAll('--', '')} />, root);
+  }
+  publish();
+}
+
+/** Puts the trace hash of a finished run on the `html` element, and the moves of the player into the address. */
+function publish(): void {
+  const { dataset } = document.documentElement;
+  const hash = game?.session.result?.traceHash;
+  if (hash === undefined) delete dataset.traceHash;
+  else if (dataset.traceHash !== hash) dataset.traceHash = hash;
+  if (game === null || game.reading !== null || game.session.options === addressed) return;
+  addressed = game.session.options;
+  history.replaceState(null, '', addressOf(game.session));
+}
+
+open();
+addEventListener('hashchange', open);
+let lastMs = 0;
+requestAnimationFrame(function next(nowMs) {
+  requestAnimationFrame(next);
+  game?.tick(Math.min(LONGEST_FRAME_MS, nowMs - lastMs));
+  lastMs = nowMs;
+  publish();
+});

@@ -1,0 +1,45 @@
+import { createDiagnosis, findFailedMs } from '../../../shrink/failure.ts';
+import { headlineText } from '../../../workloads/workload.ts';
+import { virtualTimeText } from '../labels.ts';
+import type { Props } from './view.ts';
+
+/** How the run ends, as soon as that is known. */
+export function VerdictPanel({ game }: Props) {
+  const { result, run } = game.furthest;
+  if (result === null) return null;
+  const { failure, verdict, traceHash } = result;
+  const diagnosis = failure === null ? null : createDiagnosis(result, [], findFailedMs(run, result));
+  const headlines = verdict.headlines.map((one) => `${headlineText(one)}.`);
+  // Last-writer-wins may lose writes without breaking a promise.
+  const isFine = verdict.headlines.every(({ kind }) => kind === 'good');
+  const [appearance, title] =
+    failure !== null
+      ? ['bad', 'This run violates a guarantee']
+      : isFine
+        ? ['good', 'The cluster keeps its guarantees']
+        : ['', 'How this run ends'];
+  return (
+    <section class="card verdict">
+      <h2 class={appearance}>{title}</h2>
+      <p>{(diagnosis?.summary ?? headlines).join(' ').replace('an invariant does not hold: ', '')}</p>
+      {appearance === 'good' && result.options.workload === 'lin-kv' ? (
+        <p class="quiet">
+          This means that clients got only responses that a single computer could have given.
+        </p>
+      ) : null}
+      <details class="quiet">
+        <summary>Evidence</summary>
+        <pre>
+          {[failure ?? [], verdict.anomalies.map(({ text }) => text), `trace hash ${traceHash}`]
+            .flat()
+            .join('\n')}
+        </pre>
+      </details>
+      {diagnosis === null ? null : (
+        <button type="button" class="main" onClick={() => game.seek(findFailedMs(run, result))}>
+          Go to the failure at {virtualTimeText(diagnosis.t)}
+        </button>
+      )}
+    </section>
+  );
+}

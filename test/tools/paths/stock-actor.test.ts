@@ -1,0 +1,129 @@
+import fc from 'fast-check';
+import { expect, it } from 'vitest';
+import {
+  type AnyActor,
+  type AnyMachineSnapshot,
+  type AnyStateMachine,
+  type assign,
+  createActor,
+  enqueueActions,
+} from 'xstate';
+import { withoutConsole } from '../../../src/core/host/virtual-globals.ts';
+import { pathsOf, type RealPath } from '../../../src/tools/paths/index.ts';
+import { Tape } from '../../core/runtime/accelerate/tape.ts';
+import { MORE } from '../../support/more.ts';
+import { randomActor } from './random-actor.ts';
+
+/** Advances by single milliseconds. XState's `SimulatedClock` may leave a due timer for its next increment. */
+function createClock() {
+  const timers = new Set<{ leftMs: number; fire(): void }>();
+  return {
+    setTimeout: (fire: () => void, leftMs: number) => [...timers.add({ fire, leftMs })].at(-1),
+    clearTimeout: (timer: never) => void timers.delete(timer),
+    advance(totalMs: number) {
+      for (let ms = 0; ms <= totalMs; ms += 1) {
+        for (const timer of timers) timer.leftMs -= Math.min(ms, 1);
+        for (const timer of timers) if (timer.leftMs === 0 && timers.delete(timer)) timer.fire();
+      }
+    },
+  };
+}
+
+function toData({ value, status, context: { ref, ...context } }: AnyMachineSnapshot) {
+  return { value, status, context, ref: ref?.id };
+}
+
+/** Takes a path in a started actor with its own child machines, and compares all that the path says. */
+function replay(machine: AnyStateMachine, path: RealPath<AnyStateMachine>): void {
+  const clock = createClock();
+  const calls: Record<string, AnyActor[]> = {};
+  let seen = { actions: [] as object[], started: [] as object[], eventless: [] as string[] };
+  const count = enqueueActions(({ enqueue }) => {
+    enqueue(() => seen.actions.push({ type: 'count' }));
+    enqueue(machine.implementations.actions.count as ReturnType<typeof assign>);
+  });
+  const note = (_: unknown, params: unknown) => seen.actions.push({ type: 'note', params });
+  const actor = createActor(machine.provide({ actions: { count, note } }), {
+    clock,
+    inspect(inspection) {
+      const ref = inspection.actorRef as AnyActor;
+      if (inspection.type === '@xstate.microstep' && ref._parent === undefined)
+        for (const { eventType, source } of inspection._transitions)
+          if (eventType === '') seen.eventless.push(source.path.join('.'));
+      if (inspection.type !== '@xstate.event' || inspection.event.type !== 'xstate.init') return;
+      if (ref._parent === undefined || ref._parent._parent !== undefined) return;
+      const name = String(ref.src);
+      calls[name] = [...(calls[name] ?? []), ref];
+      seen.started.push({ actor: name, call: calls[name].length - 1, input: inspection.event.input });
+    },
+  });
+  actor.subscribe({ error() {} });
+  const compare = (step: typeof path.start, place: string) => {
+    expect(toData(step.state), place).toEqual(toData(actor.getSnapshot()));
+    const { actions, started, eventless } = step;
+    expect({ actions, started, eventless: eventless.map(({ source }) => source) }, place).toEqual(seen);
+    seen = { actions: [], started: [], eventless: [] };
+  };
+  actor.start();
+  compare(path.start, `the start of "${path.name}"`);
+  for (const [index, step] of path.steps.entries()) {
+    if (step.kind === 'event') actor.send(step.event);
+    else if (step.kind === 'wait') clock.advance(step.waitMs);
+    else if (step.kind === 'snapshot') calls[step.actor]![step.call]!.send({ type: 'unknown' });
+    else {
+      const [success, failure] =
+        step.actor === 'load' ? ['xstate.promise.resolve', 'xstate.promise.reject'] : ['finish', 'fail'];
+      calls[step.actor]![step.call]!.send({ type: step.kind === 'result' ? success : failure });
+    }
+    compare(step, `step ${index + 1} of "${path.name}"`);
+  }
+}
+
+/**
+ * A search with `all` throws if timers can fire in too many orders. The default suite of that machine is compared
+ * instead. Any other error fails the test.
+ */
+function findPaths(machine: AnyStateMachine, all: boolean, onCutOff: () => void) {
+  if (!all) return pathsOf({ machine, maxStates: 30 }).paths;
+  // A function in `serialize` merges most states, so that the search with `all` ends.
+  const serialize = ({ value }: AnyMachineSnapshot) => JSON.stringify(value);
+  try {
+    return pathsOf({ machine, maxStates: 1000, all, serialize }).paths;
+  } catch (error) {
+    const { message } = error as Error;
+    if (!/^The search .*was cut off after/m.test(message) || message.includes('A step throws')) throw error;
+    onCutOff();
+    return pathsOf({ machine, maxStates: 1000, serialize }).paths;
+  }
+}
+
+/** `MACHINES=5000` runs a campaign. */
+const MACHINES = Number(process.env.MACHINES ?? 200 * MORE);
+
+it('a started actor agrees with every step of every real path', { timeout: 300 * MACHINES }, () => {
+  const counts = { real: 0, abstract: 0, withChild: 0, withWait: 0, cutOff: 0 };
+  const tapes = fc.uint8Array({ minLength: 100, maxLength: 500, size: 'max' });
+  const property = fc.property(fc.noBias(tapes), fc.integer({ min: 0, max: 9 }), (bytes, mode) => {
+    const all = mode === 9;
+    const machine = randomActor(new Tape(bytes), all ? 1 : 3);
+    const paths = findPaths(machine, all, () => {
+      counts.cutOff += 1;
+      // About one machine in 2,500 is cut off.
+      expect(counts.cutOff, 'searches that were cut off').toBeLessThanOrEqual(2 + MACHINES / 500);
+    });
+    expect(new Set(paths.map(({ name }) => name)).size).toBe(paths.length);
+    for (const path of paths) {
+      counts[path.kind] += 1;
+      if (path.kind !== 'real') continue;
+      withoutConsole(() => replay(machine, path));
+      expect(paths.find(({ name }) => name.startsWith(`${path.name}, `))?.name).toBeUndefined();
+      if (path.steps.at(-1)?.calls.second) counts.withChild += 1;
+      if (path.steps.some(({ kind }) => kind === 'wait')) counts.withWait += 1;
+    }
+  });
+  fc.assert(property, { numRuns: MACHINES, endOnFailure: true });
+  if (process.env.MACHINES) process.stdout.write(`${JSON.stringify(counts)}\n`);
+  // Calling every path abstract would pass the comparison.
+  expect(counts.real).toBeGreaterThan(counts.abstract);
+  expect(Math.min(counts.withChild, counts.withWait)).toBeGreaterThan(MACHINES / 4);
+});

@@ -1,0 +1,44 @@
+import { afterEach, expect, it, vi } from 'vitest';
+import { simCommand } from '../../../../src/tools/cli/sim.ts';
+import { createRun } from '../../../../src/tools/simulator/task.ts';
+import { readLink } from '../../../../src/tools/ui/play/link.ts';
+import { runCommand } from '../../../support/command.ts';
+import { SOAK } from '../../../support/more.ts';
+import { PLANTED } from './planted.ts';
+
+const failureOf = (link: string) => createRun(readLink(link).options).run().failure;
+
+afterEach(() => {
+  vi.unstubAllEnvs();
+});
+
+const simulate = (link: string, ...more: string[]) =>
+  runCommand(simCommand, [...link.split('&').map((pair) => `--${pair}`), ...more]);
+const listSteps = (stdout: string) => stdout.match(/^ +[\d.]+ s {2}.*/gm) ?? [];
+
+it.each(PLANTED)(
+  'the run fails only with $bug, and sim shows the wrong step',
+  async ({ bug, link, property, step }) => {
+    expect(failureOf(link)).toBeNull();
+    const { status, stdout } = await simulate(link, '--bug', bug, '--no-shrink');
+    expect(status).toBe(1);
+    expect(stdout).toMatch(new RegExp(`^FAILED: .*${property}.*\\. .*\\bn\\d\\b`, 'm'));
+    expect(stdout).toMatch(step);
+    expect(stdout).not.toMatch(/\{"|would vote for n|events \d/);
+  },
+);
+
+it.each(PLANTED.slice(SOAK ? 0 : 1, 2))(
+  'sim shows a smaller run with $bug, which its command and its URL repeat',
+  async ({ bug, link, property }) => {
+    vi.stubEnv('ACTORUM_PLAY_URL', 'https://example.org/play/');
+    const { stdout } = await simulate(link, '--bug', bug);
+    const [, smallest = ''] = /^smallest: npx actorum sim (.*)/m.exec(stdout) ?? [];
+    const repeated = await runCommand(simCommand, smallest.replaceAll("'", '').split(' '));
+    expect(listSteps(repeated.stdout)).toEqual(listSteps(stdout));
+    const [, watched = ''] = /^watch: https:\/\/example.org\/play\/#(\S+)$/m.exec(stdout) ?? [];
+    const { failure, faults } = createRun(readLink(watched).options).run();
+    expect(failure).toContain(property);
+    expect(faults.length).toBeLessThan(Number(/shrunk from (\d+) faults/.exec(stdout)?.[1]));
+  },
+);

@@ -1,0 +1,252 @@
+import { spawn, spawnSync } from 'node:child_process';
+import { once } from 'node:events';
+import { statSync } from 'node:fs';
+import { fileURLToPath } from 'node:url';
+import type { Browser, BrowserContextOptions, Page } from 'playwright-core';
+import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
+import { WORKLOADS } from '../../../../machines/workloads.ts';
+import { createRun } from '../../../../src/tools/simulator/task.ts';
+import { readLink } from '../../../../src/tools/ui/play/link.ts';
+import { STORIES } from '../../../../src/tools/ui/play/stories/index.ts';
+import { findBrowser, startBrowser, watch } from '../../../support/browser.ts';
+import { SOAK, soakOnly } from '../../../support/more.ts';
+import { PLANTED } from './planted.ts';
+
+const ACTORUM = fileURLToPath(new URL('../../../../dist/actorum.js', import.meta.url));
+const BUILT = new URL('../../../../dist/play/index.html', import.meta.url);
+/** Long enough for a busy machine. */
+const SOON = { timeout: 60_000, interval: 30 };
+
+const LINKS = [
+  ...Array.from({ length: SOAK ? 12 : 1 }, (_, at) => `seed=${at + 1}`),
+  ...WORKLOADS.slice(0, SOAK ? undefined : 1).map(
+    (workload) => `seed=13&workload=${workload}&nodes=3&time-limit=2&rate=20`,
+  ),
+  ...PLANTED.slice(0, SOAK ? undefined : 1).map(({ link, bug }) => `${link}&bug=${bug}`),
+  'seed=7&time-limit=2&crash-at=n1:5:none&moves=900:kill:n1,950:reseed:1',
+];
+
+type Place = { readonly x: number; readonly y: number };
+
+const executable = findBrowser();
+
+it('the page is smaller than 1 MB', () => {
+  expect(statSync(BUILT).size).toBeLessThan(1_000_000);
+});
+
+describe.skipIf(executable === null)('the page, in a browser', () => {
+  let browser: Browser;
+  let page: Page;
+  let seen: ReturnType<typeof watch>;
+  beforeAll(async () => {
+    browser = await startBrowser(executable!);
+  });
+  afterAll(() => browser?.close());
+  afterEach(async () => {
+    await page.close();
+    expect(seen.errors).toEqual([]);
+    expect(
+      seen.requests.filter((request) => !request.startsWith('data:')),
+      'only the page itself',
+    ).toHaveLength(1);
+  });
+
+  async function open(address: string, options: BrowserContextOptions = {}): Promise<void> {
+    page = await browser.newPage({ viewport: { width: 1100, height: 1000 }, ...options });
+    page.setDefaultTimeout(SOON.timeout);
+    seen = watch(page);
+    await page.goto(new URL(address, BUILT).href);
+  }
+
+  /** Follows a link within the page, and waits until the page has taken it. */
+  const follow = (link: string) =>
+    page.evaluate(
+      `new Promise((done) => { onhashchange = () => done(); location.hash = ${JSON.stringify(link)}; })`,
+    );
+  const button = (name: string | RegExp) => page.getByRole('button', { name, exact: true }).first();
+  const says = (selector: string, text: string | RegExp) =>
+    expect.poll(() => page.textContent(selector), SOON).toMatch(text);
+  const traceHash = () => page.getAttribute('html[data-trace-hash]', 'data-trace-hash');
+
+  async function placeOf(selector: string, share = 0.5): Promise<Place> {
+    const { x = 0, y = 0, width = 0, height = 0 } = (await page.locator(selector).boundingBox()) ?? {};
+    return { x: x + width * share, y: y + height / 2 };
+  }
+
+  async function drag(from: Place, to: Place, hasTouch: boolean): Promise<void> {
+    if (hasTouch) {
+      const device = await page.context().newCDPSession(page);
+      await device.send('Input.dispatchTouchEvent', { type: 'touchStart', touchPoints: [from] });
+      await device.send('Input.dispatchTouchEvent', { type: 'touchMove', touchPoints: [to] });
+      await device.send('Input.dispatchTouchEvent', { type: 'touchEnd', touchPoints: [] });
+      return;
+    }
+    await page.mouse.move(from.x, from.y);
+    await page.mouse.down();
+    await page.mouse.move(to.x, to.y, { steps: 3 });
+    await page.mouse.up();
+  }
+
+  it('gives the same hashes as Node', async () => {
+    await open(`${BUILT}#t=0`);
+    for (const link of LINKS) {
+      await follow(`${link}&run=1`);
+      expect(await page.getByRole('alert').count(), link).toBe(0);
+      expect(await traceHash(), link).toBe(createRun(readLink(link).options).run().traceHash);
+    }
+  });
+
+  it('actorum play serves the run that actorum sim prints', async () => {
+    const args = ['--seed', '7', '--nodes', '5', '--crash-rate', '1', '--time-limit', '2'];
+    const child = spawn(process.execPath, [ACTORUM, 'play', ...args]);
+    try {
+      await open(`${String(await once(child.stdout, 'data')).split(' ')[0]}&run=1`);
+      const { stdout } = spawnSync(process.execPath, [ACTORUM, 'sim', ...args, '--json'], {
+        encoding: 'utf8',
+      });
+      expect(await traceHash()).toBe(JSON.parse(stdout).traceHash);
+    } finally {
+      child.kill();
+    }
+  });
+
+  it('opens with five nodes, a marked leader and a writing client, and explains an invalid URL', async () => {
+    await open('');
+    expect(await page.locator('.member').count()).toBe(5);
+    expect(await page.locator('.crown').count()).toBe(1);
+    await says('.person', /write \d/);
+    await follow('seed=1&nodes=0');
+    await says('[role=alert]', 'nodes is "0"; it takes');
+  });
+
+  it.runIf(SOAK)('plays each story to its end', async () => {
+    await open('#story=election');
+    for (const { title, scenes, question } of STORIES) {
+      await says('.scene h2', title);
+      await page.getByLabel('speed').selectOption('10');
+      for (const { text } of scenes) {
+        await says('.told', text);
+        await button('Next').press('Enter');
+      }
+      await says('.told', question.hint);
+      await button('Show me').click();
+      await says('.told', question.answer);
+      await page.locator('.scene a').click();
+    }
+    await says('.guide', 'Try to break it');
+  });
+
+  it.runIf(SOAK)("scrolls the solution of a story's question into view on a phone", async () => {
+    await open('#story=vote', { hasTouch: true, viewport: { width: 360, height: 480 } });
+    await page.getByLabel('speed').selectOption('1');
+    while (await button('Next').isVisible()) await button('Next').tap();
+    await page.locator('[data-member=n2] .name').tap();
+    await button('Kill').tap();
+    await button('Restart').tap();
+    await says('.answer', 'n2 has voted twice');
+    await says('.headline', 'n1 and n3 both lead term 1');
+    await expect.poll(async () => (await placeOf('.answer')).y, SOON).toBeGreaterThan(0);
+  });
+
+  it.runIf(SOAK)(
+    'shows the link to the tour on a phone, and opens and closes the details of a node',
+    async () => {
+      await open('#t=1500', { hasTouch: true, viewport: { width: 360, height: 640 } });
+      expect((await placeOf('.pitch a')).y).toBeLessThan(200);
+      await page.locator('[data-member=n2] .name').tap();
+      await button(/^Inside/).tap();
+      await expect.poll(async () => (await placeOf('.facts')).y, SOON).toBeLessThan(300);
+      await button('Close n2').tap();
+      await button('Did I break it?').waitFor();
+    },
+  );
+
+  it('shows markup in a URL as text', async () => {
+    await open('#t=0');
+    for (const name of ['', 'seed=', 'story=', 'nemesis=', 'moves=', 'bug=']) {
+      await follow(`${name}<img src onerror>`);
+      await says('[role=alert]', '<img src onerror>');
+    }
+  });
+
+  it.each([['mouse', false, 1900], ...soakOnly<[[string, boolean, number]]>(['touch', true, 360])])(
+    'kills a node, cuts a link and rewinds by %s, and shares the result as a URL',
+    async (_, hasTouch, width) => {
+      await open('#t=1500', { hasTouch, viewport: { width, height: 1000 } });
+      const press = hasTouch ? 'tap' : 'click';
+      await page.getByLabel('speed').selectOption('0');
+      await page.locator('[data-member=n1] .name')[press]();
+      await button('Kill')[press]();
+      await says('.headline', 'n1 is down');
+      await button('Share')[press]();
+      const shared = await page.getByLabel('This link').inputValue();
+      await button('Close')[press]();
+      const { x, y } = await placeOf('[aria-label="Cut the link between n3 and n4"] .reach');
+      await drag({ x, y: y + 30 }, { x, y: y - 15 }, hasTouch);
+      await says('.headline', 'n3 and n4 cannot reach each other');
+      await expect.poll(() => page.url(), SOON).toContain('1500:kill:n1,1500:cut:n3:n4');
+      await drag(await placeOf('.strip', 0.5), await placeOf('.strip', 0.3), hasTouch);
+      await says('.headline', /^n1 leads term 1\.$/);
+      await follow(new URL(shared).hash);
+      await says('.headline', /n1 is down\.$/);
+    },
+  );
+
+  it('works by keyboard, and every control has a name', async () => {
+    await open('#t=710');
+    await page.getByLabel('speed').selectOption('0');
+    const use = async (name: string) => {
+      await button(name).waitFor({ state: 'attached' });
+      const focused = () =>
+        page.evaluate('document.activeElement.ariaLabel ?? document.activeElement.textContent');
+      for (let tabs = 0; (await focused()) !== name; tabs += 1) {
+        expect(tabs, `Tab reaches "${name}"`).toBeLessThan(100);
+        await page.keyboard.press('Tab');
+      }
+      await page.keyboard.press('Enter');
+    };
+    await use('Cut the link between n4 and n5');
+    await use('n1: leader');
+    await page.waitForSelector('.drawing [data-state="raft.leader.serving"].active');
+    await says('.facts', /In term 1 it has voted for itself.*heartbeats in \d+ ms/);
+    await use('Message write from c-1 to n1');
+    await use('Drop this message');
+    await expect.poll(() => page.url(), SOON).toMatch(/710:cut:n4:n5,710:lose:\d+/);
+    await page.keyboard.press('Shift+ArrowLeft');
+    await says('.now', '0.700 s');
+    expect(await page.locator('body').ariaSnapshot()).not.toMatch(
+      /- (button|link|slider|combobox|img)(:|$)/m,
+    );
+    await use('code');
+    await says('dialog', /machines\/raft\/raft\.\w+\.ts:\d+/);
+  });
+
+  it.runIf(SOAK)('shows a planted bug from its URL, and goes to its failure', async () => {
+    await open('#t=0');
+    for (const { link, bug, property } of PLANTED) {
+      await follow(`${link}&bug=${bug}`);
+      await says('.verdict', property);
+    }
+    await button(/^Go to the failure/).click();
+    await says('body', /n3 votes for n1/);
+  });
+
+  it.runIf(SOAK)('has no overflow at 360, 768 and 1440 px, light and dark', async () => {
+    await open('#t=0');
+    for (const link of ['t=1746', 'story=stale-read', 'seed=129&bug=blind-vote&run=1']) {
+      await follow(link);
+      await button(/^n2: /).press('Enter');
+      for (const width of [360, 768, 1440]) {
+        await page.setViewportSize({ width, height: 900 });
+        for (const colorScheme of ['light', 'dark'] as const) {
+          await page.emulateMedia({ colorScheme });
+          const wider = `[...document.querySelectorAll('html, aside, .stage, .card')]
+            .filter((part) => part.scrollWidth > part.clientWidth).map((part) => part.className)`;
+          await expect
+            .poll(() => page.evaluate(wider), { ...SOON, message: `${link} at ${width}` })
+            .toEqual([]);
+        }
+      }
+    }
+  });
+});

@@ -1,0 +1,43 @@
+import { expect, it } from 'vitest';
+import { PlaySession } from '../../../../src/tools/ui/play/session.ts';
+import { STORIES } from '../../../../src/tools/ui/play/stories/index.ts';
+import { clipsOf, type Story } from '../../../../src/tools/ui/play/stories/story.ts';
+
+const MAX_SEEDS = 3000;
+
+/** What is wrong with a story; null if its run shows every scene, and only the solution solves its question. */
+function flawOf(story: Story): string | null {
+  const { isSolved, solution } = story.question;
+  try {
+    const { options, fromMs } = clipsOf(story).at(-1)!;
+    const solves = (moves: readonly string[]) => {
+      const session = new PlaySession(options, fromMs).play(moves);
+      session.advance(fromMs + 2500, () => isSolved(session));
+      return isSolved(session);
+    };
+    if (solves([])) return 'its question is solved without a move';
+    return solves(solution) ? null : 'its solution does not solve its question';
+  } catch (error) {
+    return (error as Error).message;
+  }
+}
+
+/** A change of Raft or of the simulator may let another node win. Then the story needs another seed. */
+function adviceFor(story: Story): string {
+  for (let seed = 1; seed <= MAX_SEEDS; seed += 1) {
+    if (flawOf({ ...story, options: `${story.options}&seed=${seed}` }) === null) return `use seed=${seed}`;
+  }
+  return `none of ${MAX_SEEDS} seeds fits`;
+}
+
+it.each(STORIES)('the simulation of the story $id matches its text', (story) => {
+  const flaw = flawOf(story);
+  expect(flaw, flaw === null ? '' : adviceFor(story)).toBeNull();
+});
+
+it.each(STORIES.filter(({ question }) => question.options?.includes('bug')))(
+  'the question of $id cannot be solved that way without its planted bug',
+  (story) => {
+    expect(flawOf({ ...story, question: { ...story.question, options: '' } })).toMatch(/does not solve/);
+  },
+);
