@@ -26,6 +26,7 @@ const PAGES = [
     .filter((name) => name.endsWith('.md'))
     .map((name) => join('docs', name)),
   'machines/README.md',
+  ...['core', 'tools', 'client', 'server', 'main'].map((part) => `src/${part}/README.md`),
   ...readdirSync(join(ROOT, 'examples'))
     .map((name) => `examples/${name}/README.md`)
     .filter((page) => existsSync(join(ROOT, page))),
