@@ -47,7 +47,7 @@ Examples:
   npx actorum play
   npx actorum play examples/protocols/two-phase-commit.ts
   npx actorum play --story election
-  npx actorum play --seed 129 --bug blind-vote
+  npx actorum play --seed 210 -w lin-kv --nodes 5 --time-limit 3 --nemesis partition@1 --bug blind-vote
   npx actorum play --out play.html`,
   );
 for (const name of RUN_OPTIONS.filter((one) => one !== 'seed' && one !== 'nodes'))

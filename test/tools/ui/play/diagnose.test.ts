@@ -1,3 +1,4 @@
+import { readFileSync } from 'node:fs';
 import { afterEach, expect, it, vi } from 'vitest';
 import { simCommand } from '../../../../src/tools/cli/sim.ts';
 import { createRun } from '../../../../src/tools/simulator/task.ts';
@@ -42,3 +43,12 @@ it.each(PLANTED.slice(SOAK ? 0 : 1, 2))(
     expect(faults.length).toBeLessThan(Number(/shrunk from (\d+) faults/.exec(stdout)?.[1]));
   },
 );
+
+it('the command of docs/break-raft.md names its faults, and prints the lines that the page quotes', async () => {
+  const page = readFileSync(new URL('../../../../docs/break-raft.md', import.meta.url), 'utf8');
+  const options = /^npx actorum sim (.*) --trace/m.exec(page)![1]!.split(' ');
+  expect(options).toContain('--nemesis');
+  const { stdout } = await runCommand(simCommand, [...options, '--bug', 'blind-vote']);
+  const quoted = [...listSteps(page), /^FAILED: .*/m.exec(page)![0]];
+  expect(stdout.split('\n')).toEqual(expect.arrayContaining(quoted));
+});

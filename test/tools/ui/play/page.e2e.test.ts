@@ -233,7 +233,7 @@ describe.skipIf(executable === null)('the page, in a browser', () => {
 
   it.runIf(SOAK)('has no overflow at 360, 768 and 1440 px, light and dark', async () => {
     await open('#t=0');
-    for (const link of ['t=1746', 'story=stale-read', 'seed=129&bug=blind-vote&run=1']) {
+    for (const link of ['t=1746', 'story=stale-read', `${PLANTED[0].link}&bug=blind-vote&run=1`]) {
       await follow(link);
       await button(/^n2: /).press('Enter');
       for (const width of [360, 768, 1440]) {

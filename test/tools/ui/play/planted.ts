@@ -2,9 +2,9 @@
 export const PLANTED = [
   {
     bug: 'blind-vote',
-    link: 'seed=129',
+    link: 'seed=210&workload=lin-kv&nodes=5&time-limit=3&nemesis=partition@1',
     property: 'Leader Completeness',
-    step: /n[24][ ·]+votes for n5, although its own log is newer/,
+    step: /n[235][ ·]+votes for n4, although its own log is newer/,
   },
   {
     bug: 'stale-read',

@@ -56,7 +56,9 @@ export function Guide(props: Props) {
           <button type="button" onClick={() => (game.takesMoves ? game.finish() : game.prolong())}>
             {game.takesMoves ? 'Did I break it?' : 'Play on'}
           </button>
-          <a href="#seed=129&bug=blind-vote&run=1">See a bug</a>
+          <a href="#seed=210&workload=lin-kv&nodes=5&time-limit=3&nemesis=partition@1&bug=blind-vote&run=1">
+            See a bug
+          </a>
         </div>
       ) : null}
     </section>
