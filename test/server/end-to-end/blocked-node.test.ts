@@ -2,6 +2,7 @@ import { existsSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { SOAK, soakOnly } from '../../support/more.ts';
+import { ignoreStalls } from '../../support/stalls.ts';
 import { ServedCluster } from '../served-cluster.ts';
 
 const IDS = ['n1', 'n2', 'n3'];
@@ -10,13 +11,20 @@ const PATIENCE = { timeout: 60_000 };
 /** Longer than every election timeout, and than the time after which a silent connection is closed. */
 const BLOCKED_MS = 2000;
 
-/** Blocks the event loop, as a garbage collection would, for each time in the file named after the process. */
+// A stall of the whole machine would cause an election, too.
+ignoreStalls();
+
+/**
+ * Blocks the event loop, as a garbage collection would, for each time in the file named after the process. The loop
+ * keeps reading the clock, so that `ignoreStalls` does not hide this time from the node.
+ */
 const PRELOAD = `
 const { readFileSync, rmSync } = require('node:fs');
 const file = __dirname + '/' + process.pid;
 process.on('SIGUSR2', async () => {
   for (const ms of readFileSync(file, 'utf8').split(',')) {
-    Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, Number(ms));
+    const endMs = performance.now() + Number(ms);
+    while (performance.now() < endMs) Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 10);
     await new Promise((resolve) => setTimeout(resolve, 10));
   }
   rmSync(file);
@@ -54,10 +62,9 @@ async function startCluster(security: string) {
   return { cluster, writeAndFindLeader, block };
 }
 
-// A machine that stops whole processes for an election timeout causes an election, too. Hence the retries.
 it.each(['with TLS', ...soakOnly('without TLS')])(
   'a blocked event loop causes no election unless it stays blocked, %s',
-  { retry: 2, timeout: 120_000 },
+  { timeout: 120_000 },
   async (security) => {
     const { cluster, writeAndFindLeader, block } = await startCluster(security);
     const first = await writeAndFindLeader('n1');

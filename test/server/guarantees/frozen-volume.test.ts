@@ -11,6 +11,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { describe, expect, it, onTestFinished, type TestContext } from 'vitest';
 import { SOAK } from '../../support/more.ts';
 import { freePorts } from '../../support/ports.ts';
+import { ignoreStalls } from '../../support/stalls.ts';
 import { EtcdClient } from '../etcd/etcd-client.ts';
 import { askPlainly } from '../plain-request.ts';
 import { ServedCluster } from '../served-cluster.ts';
@@ -104,17 +105,24 @@ describe.runIf(SOAK).each(['follower', 'leader'])('a %s on a frozen file system'
     await cluster.ready('n1');
   });
 
-  it('refuses no write during a short freeze', { ...OPTIONS, retry: 2 }, async (context) => {
-    const { volume, steady, etcd } = await startCluster(role, context);
-    volume.freeze();
-    const value = btoa('x'.repeat(50_000));
-    const puts = Array.from({ length: 40 }, (_, i) => etcd.call('kv/put', { key: btoa(`pods/${i}`), value }));
-    await sleep(2000);
-    volume.thaw();
+  describe('during a short freeze', () => {
+    // A stall of the whole machine would make the freeze a long one.
+    ignoreStalls();
 
-    expect((await Promise.all(puts)).filter((response) => 'code' in response)).toEqual([]);
-    await steady.finish();
-    expect(steady.clients.flatMap(({ errors }) => errors)).toEqual([]);
+    it('refuses no write', OPTIONS, async (context) => {
+      const { volume, steady, etcd } = await startCluster(role, context);
+      volume.freeze();
+      const value = btoa('x'.repeat(50_000));
+      const puts = Array.from({ length: 40 }, (_, i) =>
+        etcd.call('kv/put', { key: btoa(`pods/${i}`), value }),
+      );
+      await sleep(2000);
+      volume.thaw();
+
+      expect((await Promise.all(puts)).filter((response) => 'code' in response)).toEqual([]);
+      await steady.finish();
+      expect(steady.clients.flatMap(({ errors }) => errors)).toEqual([]);
+    });
   });
 
   for (const [place, container] of Object.entries({ 'on a host': [], 'in a container': CONTAINER }))
@@ -169,13 +177,18 @@ describe.runIf(SOAK)('a node of the conflict store on a frozen file system', () 
     await expect.poll(() => ask('n1', 'GET', '/kv/during'), PATIENCE).toMatchObject({ body: 3 });
   });
 
-  it('refuses no write during a short freeze', { ...OPTIONS, retry: 2 }, async (context) => {
-    const { volume, ask } = await startFrozen(context);
-    const puts = Array.from({ length: 40 }, (_, i) => ask('n1', 'PUT', `/kv/${i}`, 'x'.repeat(50_000)));
-    await sleep(2000);
-    volume.thaw();
+  describe('during a short freeze', () => {
+    // A stall of the whole machine would make the freeze a long one.
+    ignoreStalls();
 
-    expect((await Promise.all(puts)).filter(({ status }) => status !== 200)).toEqual([]);
+    it('refuses no write', OPTIONS, async (context) => {
+      const { volume, ask } = await startFrozen(context);
+      const puts = Array.from({ length: 40 }, (_, i) => ask('n1', 'PUT', `/kv/${i}`, 'x'.repeat(50_000)));
+      await sleep(2000);
+      volume.thaw();
+
+      expect((await Promise.all(puts)).filter(({ status }) => status !== 200)).toEqual([]);
+    });
   });
 
   it('disconnects its clients and exits if its log blocks it', OPTIONS, async (context) => {

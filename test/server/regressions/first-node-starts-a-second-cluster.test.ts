@@ -34,8 +34,7 @@ async function restartEmpty(id: string, ...options: readonly string[]): Promise<
   await cluster.run(id, ...options);
 }
 
-// The node listens for one second of real time, which the others can miss on a stalled machine.
-it('the first node rejoins its cluster after losing its data directory', { retry: 2 }, async () => {
+it('the first node rejoins its cluster after losing its data directory', async () => {
   await grow('n2', 'n3');
   await fetch(`${cluster.url('n1')}/kv/a`, { method: 'PUT', body: '7' });
   await cluster.stop('n1');
@@ -46,9 +45,7 @@ it('the first node rejoins its cluster after losing its data directory', { retry
   await expect.poll(() => admin('n2', 'members'), PATIENCE).not.toMatch(/unreachable|not voting/);
 });
 
-it('the first node detects an existing member that has no leader and sends no messages', {
-  retry: 2,
-}, async () => {
+it('the first node detects an existing member that has no leader and sends no messages', async () => {
   await grow('n2');
   await cluster.stop('n2');
   await cluster.run('n2', '--join', cluster.url('n1'), '--election-timeout-ms', '60000');
