@@ -249,7 +249,7 @@ function addRoutes(routes: RouteContext, backend: Backend, add: () => void) {
   const routerTable: Route[] = [];
   routes.app.addHook('onRoute', ({ method, url }) => {
     for (const one of [method].flat()) routerTable.push({ method: one, url });
-    // Only `addRefusal` registers a route for an array of methods.
+    // Only `addErrorRoute` registers a route for an array of methods.
     if (typeof method === 'string' && method !== 'HEAD') served.push({ method, url });
   });
   add();

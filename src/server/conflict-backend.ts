@@ -5,7 +5,7 @@ import type { ClusterFormat } from '../core/wire/format.ts';
 import type { ActorService } from './actors/actor-service.ts';
 import { parseBody } from './actors/model/bodies.ts';
 import { MEMBERS_CHANGE } from './http/request-bodies.ts';
-import { addRefusal, addResource, type OpenBackend, type RouteContext } from './http/route-context.ts';
+import { addErrorRoute, addResource, type OpenBackend, type RouteContext } from './http/route-context.ts';
 import { conflictOperations } from './http/route-schemas.ts';
 import { addConflictRoutes } from './routes/conflict-routes.ts';
 import { whenDurable } from './routes/conflict-sessions.ts';
@@ -75,7 +75,7 @@ export function conflictBackend(
       addNodeRoutes(routes, node);
       addTraceRoute(routes, node, () => node.nodes);
       for (const [url, text] of Object.entries(REFUSED_ROUTES))
-        addRefusal(routes.app, routes.app.supportedMethods, url, () => notSupported(text));
+        addErrorRoute(routes.app, routes.app.supportedMethods, url, () => notSupported(text));
     },
     addMetrics(registry) {
       const { gauge, latencies } = createMetricHelpers(registry);

@@ -4,8 +4,8 @@ import type { RaftEffect, RaftEvent } from '../../machines/raft/events.ts';
 import { raftMachine } from '../../machines/raft/raft.machine.ts';
 import { listStates } from '../../src/core/runtime/introspection/machines.ts';
 import {
-  buildBounded,
   configOf,
+  createMachineWithStepLimit,
   listOf,
   type StateConfig,
   setTransitions,
@@ -58,7 +58,7 @@ function rewriteChart(replace: (site: Site) => unknown): RaftMachine {
     for (const when of ['entry', 'exit'])
       rewriteActions(stateConfig(config, node), when, `${stateName(node)} ${when}`);
   }
-  return buildBounded(config, raftMachine.provide(replacements) as RaftMachine);
+  return createMachineWithStepLimit(config, raftMachine.provide(replacements) as RaftMachine);
 }
 
 /** The implementation of the site in each of its mutants, by the mutant's name. */

@@ -162,14 +162,14 @@ function add(
   const taken: readonly string[] = methods.includes('GET') ? [...methods, 'HEAD'] : methods;
   const allow = taken.join(', ');
   const others = app.supportedMethods.filter((method) => !taken.includes(method));
-  addRefusal(app, others, url, (method) => {
+  addErrorRoute(app, others, url, (method) => {
     const text = `${method} is not allowed here; the allowed methods are ${allow}`;
     return new HttpError(405, ERROR.notSupported, text, { allow });
   });
 }
 
 /** Registers a route that only returns an error. It checks no token, so it must not read a body. */
-export function addRefusal(
+export function addErrorRoute(
   app: FastifyInstance,
   methods: readonly string[],
   url: string,

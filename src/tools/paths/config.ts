@@ -120,7 +120,7 @@ export function createMachineFromConfig<M extends AnyStateMachine>(
 export const MAX_MICROSTEPS = 10_000;
 
 /** Like `createMachineFromConfig`, for a chart that may be faulty. XState throws on endless eventless transitions. */
-export function buildBounded<M extends AnyStateMachine>(config: StateConfig, machine: M): M {
+export function createMachineWithStepLimit<M extends AnyStateMachine>(config: StateConfig, machine: M): M {
   const options = { maxIterations: MAX_MICROSTEPS, ...(config.options as object | undefined) };
   return createMachineFromConfig({ ...config, options }, machine);
 }

@@ -2,8 +2,8 @@ import type { AnyStateMachine, AnyStateNode } from 'xstate';
 import { listStates } from '../../core/runtime/introspection/machines.ts';
 import { messageOf } from '../../core/util/format.ts';
 import {
-  buildBounded,
   configOf,
+  createMachineWithStepLimit,
   listOf,
   type StateConfig,
   setTransitions,
@@ -115,7 +115,7 @@ function eachActionLeftOut(
 function changed<M extends AnyStateMachine>(machine: M, change: (config: StateConfig) => void): M {
   const config = configOf(machine);
   change(config);
-  return buildBounded(config, machine);
+  return createMachineWithStepLimit(config, machine);
 }
 
 /** The innermost state to which a transition leads. Without a target, the state in which it stays. */

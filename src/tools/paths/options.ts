@@ -36,7 +36,7 @@ const OPTIONS: { readonly [Name in keyof AnyModel]-?: readonly [isValid: Check, 
 };
 
 /** @throws TypeError for an unknown option, or one with a wrong type */
-export function checkModel(model: AnyModel): void {
+export function validatePathOptions(model: AnyModel): void {
   refuseUnknown('pathsOf has no option', model, Object.keys(OPTIONS), 'it takes');
   for (const [name, value] of Object.entries(model)) {
     const [isValid, allowed] = OPTIONS[name as keyof AnyModel];

@@ -7,7 +7,7 @@ import { explore, planPaths } from './exploration.ts';
 import { type FoundPath, type Path, toPaths } from './found-path.ts';
 import { findGaps } from './gaps.ts';
 import type { Driver, PartialModel, Reference } from './model.ts';
-import { checkModel, checkNames } from './options.ts';
+import { checkNames, validatePathOptions } from './options.ts';
 import { withFixedReadings } from './stepper.ts';
 
 /** The tests of a model, and what they do not cover. */
@@ -62,7 +62,7 @@ export function pathsOf<M extends AnyStateMachine>(
     throw new TypeError(
       'pathsOf takes one argument; pass the options with the machine: { machine, events, … }',
     );
-  checkModel(model);
+  validatePathOptions(model);
   const exploration = withFixedReadings(() => withoutConsole(() => explore(model)));
   const { real } = exploration;
   checkNames(real);

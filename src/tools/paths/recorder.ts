@@ -1,6 +1,6 @@
 import { type AnyActorScope, type AnyMachineSnapshot, type AnyStateMachine, and, or } from 'xstate';
 import { checkXStateVersion } from '../../core/runtime/introspection/machines.ts';
-import { buildBounded, configOf, setTransitions, transitionList } from './config.ts';
+import { configOf, createMachineWithStepLimit, setTransitions, transitionList } from './config.ts';
 import { initialStatesOf, type NamedTransition, transitionsOf } from './names.ts';
 import { createXStateStepper, type PureStepper } from './stepper.ts';
 
@@ -90,7 +90,10 @@ function withObservedGuards<M extends AnyStateMachine>(
     guards[guard] = and([evaluate, () => onGuard(named, result)]);
     setTransitions(config, node, event, list.with(index, { ...list[index], guard }));
   }
-  return buildBounded(config, machine).provide({ guards, actions: announceBuiltIns(machine) } as never) as M;
+  return createMachineWithStepLimit(config, machine).provide({
+    guards,
+    actions: announceBuiltIns(machine),
+  } as never) as M;
 }
 
 /** XState's executor sees neither the name of a built-in action, such as an `assign` in `setup`, nor its parameters. */

@@ -175,7 +175,7 @@ describe('a request without a reply', () => {
     );
   });
 
-  it('limits the verdict of check if a message may be lost, and only then', async () => {
+  it('check reports a hang as inconclusive only if a message may have been lost', async () => {
     expect(await judge('check', 'forwardedLock(true)')).toMatchObject(passing(DOUBT));
     expect(await judge('check', 'forwardedLock(false, { ordered: true })')).toMatchObject(passing(DOUBT));
     expect(await judge('check', 'forwardedLock(true, { lossy: false })')).toMatchObject({
@@ -197,7 +197,7 @@ describe('a request without a reply', () => {
     });
   });
 
-  it('limits the verdict of sim if they can', async () => {
+  it('sim reports a hang as inconclusive if a fault may have caused it', async () => {
     expect(await simulate('forwardedLock(false)', 'partition')).toMatchObject(passing(`in 2 runs, ${DOUBT}`));
   });
 });

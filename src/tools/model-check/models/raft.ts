@@ -9,7 +9,7 @@ import { markForwarded } from '../../../../machines/raft/reads.ts';
 import { mayDiscardState } from '../../../../machines/raft/snapshot-receiver.ts';
 import type { Membership } from '../../../../machines/raft/types.ts';
 import { createStepper, type Stepper } from '../../../core/runtime/step.ts';
-import { buildBounded, configOf } from '../../paths/config.ts';
+import { configOf, createMachineWithStepLimit } from '../../paths/config.ts';
 import { type EventOutcome, type Model, symmetries } from '../model.ts';
 import { checkDerivedState, findMembership } from './raft-derived-state.ts';
 import {
@@ -226,7 +226,7 @@ const stepperCache = new WeakMap<Machine, Steppers>();
 function steppersOf(chart: Machine): Steppers {
   const cached = stepperCache.get(chart);
   if (cached !== undefined) return cached;
-  const machine = buildBounded(configOf(chart), chart);
+  const machine = createMachineWithStepLimit(configOf(chart), chart);
   const createDeferringStepper = (from: string) =>
     createStepper(
       machine.provide({

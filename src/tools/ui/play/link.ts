@@ -32,14 +32,14 @@ export function readLink(text: string): PlaygroundLink {
   const load = (given.workload ?? 'lin-kv').endsWith('-kv') ? 'moves=700:writer:500' : 'rate=4';
   const atMs = given.t === undefined ? null : numberOption('t', given.t, { min: 0, max: 1e9 });
   return {
-    options: given.seed === undefined ? playground(`${load}&${text}`) : optionsOf(given),
+    options: given.seed === undefined ? parsePlaygroundOptions(`${load}&${text}`) : optionsOf(given),
     atMs: given.run === '1' ? Number.POSITIVE_INFINITY : atMs,
     story: given.story ?? null,
   };
 }
 
 /** The options of the playground. @param changes options in the format of a link */
-export function playground(changes: string): SimulationOptions {
+export function parsePlaygroundOptions(changes: string): SimulationOptions {
   return optionsOf(Object.fromEntries(new URLSearchParams(`${PLAYGROUND}&${changes}`)));
 }
 

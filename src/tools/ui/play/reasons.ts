@@ -15,7 +15,7 @@ export type Rule = { readonly state: string; readonly event: string; readonly gu
 export type Reason = { readonly rule: Rule; text(): string; readonly isRoutine: boolean };
 
 /** The name of a transition of XState. */
-export function ruleOf({ source, eventType, guard }: AnyTransitionDefinition): Rule {
+export function identifyTransition({ source, eventType, guard }: AnyTransitionDefinition): Rule {
   return { state: source.id, event: eventType || 'always', guard: String(guard ?? '') };
 }
 
@@ -67,7 +67,7 @@ function isBlindVote({ context }: Snapshot, event: RaftEvent, { guard }: Rule): 
 function rulesOf(before: Snapshot, event: RaftEvent, after: Snapshot): Rule[] {
   const [first] = before.machine.getTransitionData(before as never, event) as AnyTransitionDefinition[];
   if (first === undefined) return [];
-  const rules = [ruleOf(first)];
+  const rules = [identifyTransition(first)];
   if (before.matches('leader') && after.matches('leader')) {
     const taken = (guard: string) => rules.push({ state: 'raft.leader', event: 'always', guard });
     if (after.context.commitIndex > before.context.commitIndex) taken('majorityHoldsEntryOfThisTerm');
@@ -90,7 +90,7 @@ function eventlessPath(from: AnyStateNode, toId: string): Rule[] | undefined {
   if (from.type === 'compound') return eventlessPath(from.initial.target[0] as AnyStateNode, toId);
   const paths = (from.always ?? []).flatMap((transition) => {
     const rest = transition.target?.[0] && eventlessPath(transition.target[0], toId);
-    return rest === undefined ? [] : [[ruleOf(transition), ...rest]];
+    return rest === undefined ? [] : [[identifyTransition(transition), ...rest]];
   });
   return paths.sort((a, b) => a.length - b.length)[0];
 }

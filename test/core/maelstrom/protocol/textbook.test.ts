@@ -90,11 +90,11 @@ function simulate(protocol: ProtocolDefinition, runs: number, nemesis?: string):
 }
 
 describe.each(Object.entries(TABLE))('%s', (name, { bounds, flaws }) => {
-  it('passes check', () => {
+  it(`${name} keeps its properties in every state that check reaches`, () => {
     expect(check(textbook[name](), bounds)).toMatchObject({ verdict: 'holds', complete: true });
   });
 
-  it('passes sim', () => {
+  it(`${name} keeps its properties under the random faults of sim`, () => {
     expect(simulate(textbook[name](), PASSING_RUNS)).toBeNull();
   });
 

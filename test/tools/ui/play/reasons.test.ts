@@ -3,8 +3,8 @@ import { expect, it } from 'vitest';
 import type { AnyStateNode } from 'xstate';
 import { raftMachine } from '../../../../machines/raft/raft.machine.ts';
 import { findGuardSource, findTransitionSource, type Passage } from '../../../../src/tools/ui/play/code.ts';
-import { playground } from '../../../../src/tools/ui/play/link.ts';
-import { type Rule, ruleOf, sentenceOf } from '../../../../src/tools/ui/play/reasons.ts';
+import { parsePlaygroundOptions } from '../../../../src/tools/ui/play/link.ts';
+import { identifyTransition, type Rule, sentenceOf } from '../../../../src/tools/ui/play/reasons.ts';
 import { SENTENCES } from '../../../../src/tools/ui/play/sentences.ts';
 import { PlaySession } from '../../../../src/tools/ui/play/session.ts';
 
@@ -19,7 +19,10 @@ const textOf = ({ file, first, last }: Passage) =>
     .join('\n');
 
 function rulesIn({ transitions, always = [], states }: AnyStateNode): Rule[] {
-  return [...[...transitions.values(), always].flat().map(ruleOf), ...Object.values(states).flatMap(rulesIn)];
+  return [
+    ...[...transitions.values(), always].flat().map(identifyTransition),
+    ...Object.values(states).flatMap(rulesIn),
+  ];
 }
 const RULES = rulesIn(raftMachine.root);
 
@@ -48,7 +51,7 @@ it('finds the lines of every transition, and of its guard', () => {
 
 it('describes the transitions of a leader, including eventless ones', () => {
   const moves = '700:write:n1,900:read:n1,1100:kill:n2,1100:kill:n3,1100:kill:n4';
-  const { notes } = new PlaySession(playground(`moves=${moves}`), 1900);
+  const { notes } = new PlaySession(parsePlaygroundOptions(`moves=${moves}`), 1900);
   expect(notes.filter(({ node }) => node === 'n1').map(({ text }) => text.split(',')[0])).toEqual([
     'n1 has waited for a leader long enough',
     'n1 would vote for n4',

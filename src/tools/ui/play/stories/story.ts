@@ -1,4 +1,4 @@
-import { playground } from '../link.ts';
+import { parsePlaygroundOptions } from '../link.ts';
 import { PlaySession } from '../session.ts';
 import type { Fact } from './facts.ts';
 
@@ -69,7 +69,7 @@ export function clipsOf(story: Story): Clip[] {
   };
   for (const part of [...story.scenes, story.question]) {
     const before = part.anew ? undefined : clips.at(part.back ?? -1);
-    const own = playground(`${story.options}&${part.options ?? ''}`);
+    const own = parsePlaygroundOptions(`${story.options}&${part.options ?? ''}`);
     const session = new PlaySession({ ...own, moves: before?.options.moves ?? [] }, before?.toMs);
     if (before === undefined && story.opens) reach(session, story.opens, 'its beginning');
     const { options, nowMs: fromMs } = session.play(part.moves ?? []);
