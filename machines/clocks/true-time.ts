@@ -24,7 +24,7 @@ export function hasPassed(now: Interval, timestampMs: number): boolean {
   return timestampMs < now.earliest;
 }
 
-/** TT.before(t): the time has certainly not come yet. */
+/** Whether a timestamp is certainly in the future. This is `TT.before(t)` of Spanner's TrueTime. */
 export function isAhead(now: Interval, timestampMs: number): boolean {
   return timestampMs > now.latest;
 }

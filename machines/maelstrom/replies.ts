@@ -43,7 +43,7 @@ export function messageCount(event: MaelstromEvent): number {
  * An error reply.
  *
  * @param src the name of this node
- * @param msgId the number of the reply; null before `init`
+ * @param msgId the reply's own `msg_id`; null before `init`
  */
 export function errorReply(
   src: string,

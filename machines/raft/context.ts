@@ -7,7 +7,10 @@ import { clusterAt, followLog, membershipOf } from './membership.ts';
 import { DEFAULT_LIMITS, type RaftSettings } from './settings.ts';
 import type { Checkpoint, IncomingSnapshot, Membership, MembershipAt } from './types.ts';
 
-/** For each node, the latest client request from it that the leader has appended. It helps to detect duplicates. */
+/**
+ * For each node, the latest client request from it that the leader has appended. A node numbers the requests that it
+ * forwards in increasing order, which helps the leader to detect duplicates.
+ */
 export type LatestRequests = {
   readonly [node: string]: { readonly incarnation: number; readonly number: number };
 };

@@ -58,9 +58,10 @@ function startSnapshotIfNeeded(
 }
 
 /**
- * Returns how many more quorum checks a follower may miss before the leader abandons its snapshot transfer. A follower
- * that is behind the latest checkpoint gets this allowance, because one chunk on a slow link, or the installation of a
- * snapshot, can take longer than a check. Other followers get none.
+ * Returns a follower's grace after a quorum check: how many more checks it may miss before the leader abandons its
+ * snapshot transfer. A missed check lowers the grace by one. A response renews it if the follower is behind the latest
+ * checkpoint, and otherwise ends it. The grace exists because one chunk on a slow link, or the installation of a
+ * snapshot, can take longer than a check.
  */
 export function graceAfterCheck({ settings, snapshots }: RaftContext, progress: Progress): number {
   if (!progress.active) return Math.max(0, progress.grace - 1);

@@ -239,7 +239,10 @@ export function eventOf({ actor, count }: Slot): VectorEntry {
   return [actor, count];
 }
 
-/** Sorts slots by actor, and drops those that a wildcard or a slot of a later incarnation covers. */
+/**
+ * Returns a key's slots in their stored form. A slot is the entry of one writer (`actor`) in the key's version vector.
+ * The slots are sorted by writer, and those that another slot already implies are dropped: see `prune`.
+ */
 function keepLatest(slots: ReadonlyMap<string, Slot>, lineage: Lineage): Versions {
   const ordered = [...slots.values()].sort((a, b) => (a.actor < b.actor ? -1 : 1));
   return prune(ordered.map(eventOf), lineage).map(([actor]) => slots.get(actor)!);

@@ -128,8 +128,8 @@ export function reply(...replyArguments: unknown[]): unknown {
  * An action with which a client chart ends its current operation. The workload's checker takes the body as the reply.
  * To give up, complete the operation with error code 0, which says that its outcome is unknown.
  *
- * @param body the reply, such as `{ type: 'write_ok' }`. Its `src`, `msg_id` and `in_reply_to` are dropped. The result
- * of an `rpc` has no declared type, so any body fits in its `onDone` and `onError`
+ * @param body the reply, such as `{ type: 'write_ok' }`. Its `src`, `msg_id` and `in_reply_to` are dropped. The compiler
+ * checks its type, except in the `onDone` and `onError` of an invoked actor such as `rpc`
  * @example
  * result: { target: 'idle', actions: complete(({ event }) => event.reply) }
  */

@@ -74,7 +74,7 @@ export type GossipDependencies = {
   wallMs(): number;
   /**
    * Returns the replica's part of the state that this node reports in anti-entropy responses: whether it has ever
-   * caught up, and the highest timestamp of a garbage-collected tombstone.
+   * caught up with its peers' data, and the highest timestamp of a garbage-collected tombstone.
    */
   summarize(): Pick<Summary, 'isFilled' | 'removedTs'>;
   hasRoomFor(growth: Growth): boolean;

@@ -23,7 +23,8 @@ export type RecoveryOperation =
 
 /**
  * The name of the state item that describes the latest disaster recovery. It holds the last revision that the lost
- * cluster is known to have committed, and the amount by which the recovery has raised later revisions.
+ * cluster is known to have committed, and the amount by which the recovery has raised later revisions. The
+ * recovery raises them so that it repeats no revision that a client may have seen.
  */
 const RECOVERY_ITEM = 'recovery';
 type RecoveryItem = readonly [confirmed: number, jump: number];

@@ -16,7 +16,10 @@ export type LeaderLinkSettings = {
   readonly maxForwardedBytes: number;
 };
 
-/** A large request counts as lost if the leader has sent no response for this long since it was forwarded. */
+/**
+ * A large forwarded request counts as lost if the leader has responded to no request at all for this long. It then no
+ * longer counts towards the limit on bytes in flight.
+ */
 const MAX_SILENCE_MS = 2000;
 /** After this long, a large request counts as lost, even if the leader still responds to other kinds of request. */
 const MAX_IN_FLIGHT_MS = 10_000;

@@ -265,7 +265,8 @@ export class EffectRouter {
     }
     if (effect.type !== 'send') {
       // Committed entries are already durable on a majority, so they can be applied before they reach this disk. They
-      // must wait for a pending snapshot, though, because they are applied on top of it.
+      // must wait for a pending snapshot, though, because they are applied on top of it. Like a message, they also
+      // wait until the term and the vote are durable.
       return Math.max(this.#voteSync, this.#snapshotSync);
     }
     const { message } = effect;

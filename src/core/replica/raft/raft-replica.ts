@@ -203,7 +203,10 @@ export class RaftReplica<Machine extends StateMachine = StateMachine> {
     this.endTurn();
   }
 
-  /** True while a restart would repeat much work, such as a large deletion. A checkpoint has then been requested. */
+  /**
+   * True while the log after the latest checkpoint has an entry that is expensive to replay, such as a large deletion.
+   * The node has then requested a checkpoint, so that a restart need not repeat that work.
+   */
   get hasUnsavedWork(): boolean {
     return !this.#isStopped && this.#applier.hasUnsavedWork;
   }

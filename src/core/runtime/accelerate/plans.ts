@@ -10,7 +10,10 @@ import {
   type XStateTransition,
 } from './xstate.ts';
 
-/** A plan is one recorded microstep: the operations to replay, and the configuration (the active states) after them. */
+/**
+ * A plan is one recorded microstep of XState, which the accelerator replays instead of computing it again. It has the
+ * operations to replay, such as calls of actions, and the configuration (the active states) after them.
+ */
 export type Plan = {
   readonly operations: readonly MicrostepOperation[];
   /** The transitions that the microstep takes, as objects of the original machine. Inspectors receive them. */

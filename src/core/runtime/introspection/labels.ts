@@ -177,8 +177,8 @@ function describeEvent(node: AnyStateNode, type: string): string {
 }
 
 /**
- * Returns the label of one invocation of a state. If the state invokes the same actor several times, the label is the
- * invocation's id, or else includes its position.
+ * Returns the label of one `invoke` of a state, which is usually the name of the invoked actor. If the state invokes
+ * that actor several times, the label is the invocation's id. Without an id, it is the name and the position.
  */
 function invocationText(node: AnyStateNode, index: number): string {
   const invocations = [node.config.invoke ?? []].flat();

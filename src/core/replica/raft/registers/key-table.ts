@@ -51,7 +51,9 @@ export class KeyTable {
   }
 
   /**
-   * Stores a register's state. If its previous value was stored in a block, the caller frees it with `releaseValue`.
+   * Stores a register's state. A large value is kept apart from its key, in a block. This method does not free the
+   * block of the previous value, so the caller does that with `releaseValue`.
+   * @param isNew whether the register did not exist before
    */
   put(name: string, item: KeyItem, isNew = false): void {
     const key = stringKeyOf(name);
