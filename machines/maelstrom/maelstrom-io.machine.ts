@@ -15,7 +15,7 @@ export type MaelstromIoContext = {
   readonly nextMsgId: number;
   /** The number of submitted requests without an outcome, including those that get no reply. */
   readonly open: number;
-  /** The number of messages that were ignored. */
+  /** The number of incoming messages and outgoing responses that the chart has dropped. It affects no decision. */
   readonly passedOver: number;
   /** Why this node has stopped serving; null while it has not. */
   readonly failure: string | null;

@@ -288,7 +288,8 @@ export function applyMatch(log: Log, oldProgress: Progress, index: number, acked
   const { state, inflight } = oldProgress;
   const match = Math.max(oldProgress.match, index);
   const oldestInflight = inflight[0];
-  // The leader waits for this response if it answers a probe, or the oldest unacknowledged message with entries.
+  // A response lets the leader send more if it answers a probe, or acknowledges the oldest message in flight. Such a
+  // response must be processed even if `match` is unchanged, because it ends the probing or frees room in the window.
   const isAwaited = state === 'probing' || (oldestInflight !== undefined && oldestInflight.last <= match);
   // Most responses to heartbeats and to new commit indexes say nothing new. Not copying the progress saves time.
   const isUnchanged =

@@ -43,14 +43,17 @@ export type NodeStorage = {
   close(): Promise<void>;
 };
 
-/** A check of a directory's superblock, which runs before anything is written. It throws to refuse the directory. */
+/**
+ * A check of an existing directory's superblock, which throws to refuse the directory. It runs before any data are
+ * written, so a refused directory keeps its data.
+ */
 type ValidateSuperblock = (superblock: Superblock) => void | Promise<void>;
 
 /**
  * Opens a data directory for this process alone.
  *
  * @param warn receives a line for each corrupt record that had an intact copy
- * @param validate is called with the superblock before anything is written, and may throw
+ * @param validate is called with the superblock before any data are written, and may throw
  * @throws StorageError if the directory is in use, corrupt, or not a node's; the message says what to do
  */
 export async function directoryStorage(
@@ -135,7 +138,7 @@ export async function directoryStorage(
 /**
  * Opens a data directory for a command, and turns storage errors into messages for the operator.
  * @param option the name of the option that set the directory, for error messages
- * @param validatesOnOpen if true, the directory is checked before anything is written to it: one of another workload,
+ * @param validatesOnOpen if true, the directory is checked before any data are written to it: one of another workload,
  * or one whose state has diverged from its cluster's, stays unchanged and is refused. Otherwise only the later call of
  * `NodeStorage.open` checks the workload
  * @param check a further check that runs with `validatesOnOpen`, and throws to refuse the directory

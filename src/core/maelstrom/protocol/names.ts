@@ -19,7 +19,8 @@ import { hasTransitionFor, listCharts, listClients, type ProtocolDefinition } fr
  */
 
 /**
- * Checks the names in the charts of nodes, clients and the model, and in their child machines.
+ * Checks that every action, guard and state that a protocol's charts name exists, so that a misspelling fails before
+ * the protocol runs. It covers the charts of nodes, clients and the model, and their child machines.
  * @throws UsageError that describes the first unknown name
  */
 export function requireKnownNames(protocol: ProtocolDefinition): void {

@@ -66,8 +66,8 @@ export class DeletedWrites {
       if (ownEntry !== null && compareEntries(entry, ownEntry) <= 0) return item;
       return { ...item, entry: { ts: entry.ts, deleted: true, value: null } };
     }
-    // The clock does not include this write, so keep it, and only warn if it may have been deleted. It could be one of
-    // the last writes of a node that has lost its disk, which no clock ever includes, and this may be its only copy.
+    // This node's clock does not include the write, so nothing proves that it was deleted. Keep it, and only warn if it
+    // is no newer than a removed tombstone. It may be the only copy of a last write of a node that has lost its disk.
     if (entry.ts <= (this.#timestamps.removedTs ?? -1) && items.entry(name) === null) {
       this.#warnThrottled(
         `${from} had values that are older than a removed tombstone, and may have been deleted before`,

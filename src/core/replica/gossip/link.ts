@@ -13,7 +13,10 @@ export function chooseEpochAfter(epoch: number, startId: string): number {
   return epoch + 1 + ((hash(0, startId) >>> 0) % MAX_EPOCH_GAP);
 }
 
-/** The decision of `PeerLink.receive` about an incoming message. */
+/**
+ * What a node must do about a peer's message: process or drop it, and react to a restart or an outdated epoch that it
+ * reveals.
+ */
 export type ReceiveDecision = {
   /** True if the node should process the message; false if it is stale. */
   readonly isAccepted: boolean;

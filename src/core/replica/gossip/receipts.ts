@@ -36,7 +36,8 @@ export class Receipts {
 
   /**
    * Pushes an item, and waits until `copies` nodes, including this one, have it on disk.
-   * @param done called once with the number of confirmed copies, when there are enough or the timeout has passed
+   * @param done called once with the number of confirmed copies: when there are enough, when the timeout has passed,
+   * or, after `stopRetries`, when the current attempt ends
    */
   wait(id: string, { copies, timeoutMs }: CopyRequest, done: (copies: number) => void): void {
     const { timers, retryMs, push, endTurn } = this.#deps;

@@ -30,7 +30,7 @@ export type DurableDirectory = {
 /**
  * Locks a directory for this process, and opens its storage engine. The LMDB library is loaded only now.
  *
- * @param validate is called with the superblock before anything is written, and may throw
+ * @param validate is called with the superblock before any data are written, and may throw
  * @throws StorageError when the directory is in use, corrupt, or not a node's directory
  */
 export async function openDirectory(
