@@ -4,7 +4,8 @@ export const PLANTED = [
     bug: 'blind-vote',
     link: 'seed=210&workload=lin-kv&nodes=5&time-limit=3&nemesis=partition@1',
     property: 'Leader Completeness',
-    step: /n[235][ ·]+votes for n4, although its own log is newer/,
+    // n1 wins the election in the whole run, and n4 in the shrunk one.
+    step: /n[235][ ·]+votes for n[14], although its own log is newer/,
   },
   {
     bug: 'stale-read',
