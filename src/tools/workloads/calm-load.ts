@@ -104,6 +104,7 @@ const TICK_MS = 20;
 const MAX_ACTIVE_CLIENTS = 9;
 /** A miss that depends on the timing must show in both tries, so the second one has so many times the bursts. */
 const SECOND_TRY_FACTOR = 3;
+/** The bursts end without a verdict after this many, but never before the time limit, which a refusal needs to count. */
 const MAX_BURSTS = 40;
 /** How many operations the clients draw to find one of a certain kind. */
 const MAX_DRAWS = 200;
@@ -262,7 +263,7 @@ export class CalmLoad {
     // These requests have been open since the first look. Each of their replies renews the time limit.
     let waiting: readonly OpenCall[] | undefined;
     let repliedMs = beganMs;
-    for (let count = 1, isFirstLook = true; count <= MAX_BURSTS && !cluster.isOver(); count += 1) {
+    for (let count = 1, isFirstLook = true; !cluster.isOver(); count += 1) {
       yield* this.#burst();
       let stall = yield* this.#pause();
       // Each further pause would only run into the same limit.
@@ -285,6 +286,7 @@ export class CalmLoad {
       const refused = owed.find((kind) => this.#isRefusedByAll(kind));
       if (queued !== undefined && this.#limit.hasPassed(repliedMs)) return this.#blameSilence(queued);
       if (isLate && refused !== undefined) return this.#blameRefusals(refused);
+      if (isLate && count >= MAX_BURSTS) break;
       isFirstLook = false;
     }
     this.#doubt = 'rare kind';

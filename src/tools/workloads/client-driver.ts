@@ -8,8 +8,11 @@ import type { Call, CallOutcome, Clients, OpenCall, Reply, Request, Workload } f
 
 /** How soon a client tries again to reach a node that is down. So its request is the first one to a restarted node. */
 export const RECONNECT_MS = 10;
-/** With this timeout, a client without a chart waits until the driver lets it give up. */
-export const NO_TIMEOUT_MS = 86_400_000;
+/**
+ * With this timeout, a client without a chart waits until the driver lets it give up. It must outlast the time limit for
+ * a reply, which grows with the delays of the charts.
+ */
+export const NO_TIMEOUT_MS = Number.MAX_SAFE_INTEGER;
 
 export type DriverOptions = {
   /** The workload's own clients, which choose the operations. */

@@ -44,6 +44,18 @@ describe.each<Command>(['check', 'sim'])('%s', (command) => {
     expect(await judge('gracePeriod({ ends: false })', kills)).toMatchObject(ending(1, 'within 900 s'));
   });
 
+  it('lets no long timer excuse a node that stays busy', async () => {
+    expect(await judge("monthlyTimer('refuses')", '--nemesis none')).toMatchObject(
+      ending(1, 'served no "scan"'),
+    );
+  });
+
+  it('lets no long timer excuse a missing reply', async () => {
+    expect(await judge("monthlyTimer('ignores')", '--nemesis none')).toMatchObject(
+      ending(1, 'never replied'),
+    );
+  });
+
   it('requires the remaining nodes to agree on the updates from before an outage', async () => {
     const loss = '--nemesis loss:0.5 --test-count 8';
     const text = expect.stringMatching(

@@ -131,6 +131,31 @@ export function gracePeriod({ ends }) {
   });
 }
 
+/** A server with a timer of a month that has no effect. It `refuses` each "scan", or `ignores` every fifth one. */
+export function monthlyTimer(behavior) {
+  const count = assign({ scans: ({ context }) => (context.scans + 1) % 5 });
+  const scan = {
+    refuses: { actions: BUSY },
+    ignores: [
+      { guard: ({ context }) => context.scans === 1, actions: count },
+      { actions: [count, reply({ type: 'scan_ok' })] },
+    ],
+  }[behavior];
+  const node = createMachine({
+    context: { scans: 0 },
+    on: { print: { actions: reply(PRINTED) }, scan },
+    initial: 'up',
+    states: { up: { after: { [30 * 86_400_000]: { target: 'up', reenter: true } } } },
+  });
+  return protocol({
+    roles: { server: { node } },
+    failures: 'none',
+    workload: { operations: [PRINT, { type: 'scan' }] },
+    requests: [['server', PRINT]],
+    properties: ANYTHING,
+  });
+}
+
 /**
  * A set in which a node gossips all elements if it `relays`, and otherwise only those of its own clients.
  * @param isCounter makes it a counter, whose elements are its adds
