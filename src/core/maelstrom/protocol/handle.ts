@@ -40,6 +40,11 @@ export type ContextChanges<Context, Changes> = Changes extends object
 type AnyParams = ParameterizedObject['params'] | undefined;
 // biome-ignore lint/suspicious/noConfusingVoidType: a function without a `return` changes nothing.
 type Nothing = void;
+/**
+ * Without `object`, TypeScript would not infer a result that has no field of the context, and would then check nothing.
+ * @inline
+ */
+type AnyChanges<Context> = (Partial<Context> & object) | Nothing;
 
 /**
  * An action that runs a function, which may send and reply, and returns the fields of the context that change. Leave
@@ -60,7 +65,7 @@ export function handle<
   Event extends EventObject,
   Params extends AnyParams,
   Emitted extends EventObject,
-  Changes extends Partial<Context> | Nothing,
+  Changes extends AnyChanges<Context>,
 >(
   handler: (
     args: HandlerArgs<Context, Current, Event, Emitted>,
@@ -81,7 +86,7 @@ export function handle<
   Params extends AnyParams,
   Emitted extends EventObject,
   Type extends Current['type'],
-  Changes extends Partial<Context> | Nothing,
+  Changes extends AnyChanges<Context>,
 >(
   type: Type,
   handler: (

@@ -110,7 +110,17 @@ const voter = setup({
     raiseTerm: handle(({ context }, by: number) => (by > 0 ? { term: context.term + by } : undefined)),
     // @ts-expect-error: an unknown field of the context
     misspelt: handle(() => ({ term: 1, phaes: 'idle' })),
-    // @ts-expect-error: the same in one of two branches
+    // @ts-expect-error: the same as the only field
+    onlyMisspelt: handle(() => ({ phaes: 'idle' })),
+    // @ts-expect-error: the same after a branch that changes nothing
+    sometimesMisspelt: handle(({ context }) => (context.term > 0 ? undefined : { phaes: 'idle' })),
+    // @ts-expect-error: a promise
+    waiting: handle(async () => ({ term: 1 })),
+    // @ts-expect-error: a number
+    counting: handle(({ context }) => context.term + 1),
+    // @ts-expect-error: a list
+    listing: handle(({ context }) => context.peers),
+    // @ts-expect-error: an unknown field in one of two branches
     branching: handle(({ context }) => (context.term > 0 ? { term: 1 } : { term: 0, phaes: 'idle' })),
     // @ts-expect-error: a value of the wrong type
     mistyped: handle(() => ({ phase: 'won' })),
