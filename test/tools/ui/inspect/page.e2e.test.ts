@@ -315,12 +315,7 @@ describe.skipIf(executable === null)('the page, in a browser', () => {
 
   it('opens a failed run at its failure, with the chart, the conflicting entries and the steps, on a phone', async () => {
     const { bug, link, property, step } = PLANTED[0];
-    const options = [
-      ...link.split('&').map((pair) => `--${pair}`),
-      '--bug',
-      bug,
-      ...(SOAK ? [] : ['--no-shrink']),
-    ];
+    const options = [...link.split('&').map((pair) => `--${pair}`), '--bug', bug];
     await runCommand(
       withServer(simCommand),
       [...options, '--trace', 'failed.jsonl', '--report', 'report.html'],
