@@ -416,6 +416,6 @@ export function isSameCheckpoint(a: Checkpoint, b: Checkpoint): boolean {
 }
 
 /** Compares snapshots as elections compare logs. After `admin recover`, a later snapshot can have a lower index. */
-function isLater(one: Checkpoint, other: Checkpoint): boolean {
+export function isLater(one: Checkpoint, other: Checkpoint): boolean {
   return one.term > other.term || (one.term === other.term && one.index > other.index);
 }

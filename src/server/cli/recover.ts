@@ -8,6 +8,7 @@ import { freshSeed } from '../../core/host/entropy.ts';
 import { hashMembers, withRandomPart } from '../../core/replica/cluster-identity.ts';
 import { directoryStorage } from '../../core/replica/open-disk.ts';
 import type { OpenedDisk } from '../../core/replica/replica.ts';
+import { isLater } from '../../core/storage/contents.ts';
 import { isStorageError } from '../../core/storage/storage-error.ts';
 import type { Superblock } from '../../core/storage/superblock.ts';
 import { commandLine } from '../../core/util/shell.ts';
@@ -102,10 +103,10 @@ function isLonger(one: Survivor, other: Survivor): boolean {
 }
 
 /** The members of the longest log, unless a node has discarded its state for a later snapshot. */
-function findLatestMembers(survivors: readonly Survivor[], { last, members }: Survivor): Membership {
+function findLatestMembers(survivors: readonly Survivor[], longest: Survivor): Membership {
   const snapshots = survivors.flatMap(({ superblock }) => superblock.discardedFor ?? []);
-  const known = [{ index: last, membership: members }, ...snapshots];
-  return known.reduce((one, other) => (other.index > one.index ? other : one)).membership;
+  const known = [{ index: longest.last, term: longest.lastTerm, membership: longest.members }, ...snapshots];
+  return known.reduce((one, other) => (isLater(other, one) ? other : one)).membership;
 }
 
 function refuseMixture(survivors: readonly Survivor[]): void {

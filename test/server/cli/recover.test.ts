@@ -31,10 +31,10 @@ function left(name: string, voters: readonly string[], outgoing: readonly string
 }
 
 /** Makes the data directory of a node that has discarded its state for the snapshot at `index`. */
-function discarded(name: string, index: number, voters: readonly string[]): Promise<string> {
-  const checkpoint = { index, term: 1, membership: membershipOf(voters) };
+function discarded(name: string, index: number, voters: readonly string[], term = 1): Promise<string> {
+  const checkpoint = { index, term, membership: membershipOf(voters) };
   return directoryWith(name, [
-    { type: 'persist', hardState: HARD_STATE, log: null },
+    { type: 'persist', hardState: { ...HARD_STATE, term }, log: null },
     { type: 'snapshot.stage', checkpoint, after: null, items: [['k', 1]], next: 'k' },
     { type: 'discard' },
   ]);
@@ -80,4 +80,16 @@ it('takes the voters from the snapshot of a discard, if no log reaches it', asyn
   expect(write.mock.calls.join('')).toContain(
     'The voters are n3, n4, n5. Without n4 and n5 they have no majority',
   );
+});
+
+// n1 has led term 1, and still has entries that were never committed.
+it('takes the voters from a snapshot of a later term, even if a log has a higher index', async () => {
+  const write = vi.spyOn(process.stdout, 'write').mockReturnValue(true);
+  const entries = Array<Entry>(12).fill({ term: 1, op: null, origin: null, number: 0, bytes: 64 });
+  const directories = [
+    await directoryWith('n1', [{ type: 'persist', hardState: HARD_STATE, log: { from: 1, entries } }]),
+    await discarded('n3', 9, ['n3', 'n4', 'n5'], 2),
+  ];
+  expect(await recoverCluster({ directories, acceptsLoss: false })).toBe(1);
+  expect(write.mock.calls.join('')).toContain('The voters are n3, n4, n5.');
 });
