@@ -7,7 +7,7 @@ import type { RaftContext } from '../../../machines/raft/context.ts';
 import { emptyLog, isEvicted } from '../../../machines/raft/log.ts';
 import { AppliedState } from '../../../src/core/replica/raft/applied-state.ts';
 import { VolatileDisk } from '../../../src/core/storage/volatile-disk.ts';
-import { LagMeter } from '../../../src/server/stores/raft/catch-up.ts';
+import { describeCatchUp, LagMeter } from '../../../src/server/stores/raft/catch-up.ts';
 import { SOAK } from '../../support/more.ts';
 import { askPlainly } from '../plain-request.ts';
 import { ServedCluster } from '../served-cluster.ts';
@@ -57,16 +57,18 @@ it('a snapshot that pins too many replaced records is aborted', () => {
 
 it('a follower whose snapshots are aborted repeatedly counts as too slow', () => {
   const meter = new LagMeter();
-  const verdicts = [1, 1, 1, 1, 2, 2, 3, 3].map((index, second) => {
+  const catchUps = [1, 1, 1, 1, 2, 2, 3, 3].map((index, second) => {
     const context = {
       settings: { retainedBytes: 1e9 },
       log: emptyLog({ index, term: 1 }),
       commitIndex: index,
       progress: { n2: { match: 0, snapshot: { checkpoint: { index } } } },
     } as unknown as RaftContext;
-    return meter.measure(context, ['n2'], () => null, 1000 * second)[0]?.catchUp?.isTooSlow;
+    return meter.measure(context, ['n2'], () => null, 1000 * second)[0]!.catchUp;
   });
-  expect(verdicts.slice(-3)).toEqual([false, true, true]);
+  expect(catchUps.slice(-3).map((catchUp) => catchUp?.isTooSlow)).toEqual([false, true, true]);
+  // No rates are known when a snapshot has just begun.
+  expect(describeCatchUp('n2', 3, catchUps.at(-2)!)).toMatch(/^n2 cannot catch up: it lacks 3 entries/);
 });
 
 it('the heap limit excludes the young generation', () => {

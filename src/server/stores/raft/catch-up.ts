@@ -132,16 +132,17 @@ function ratesOf(samples: readonly Sample[]) {
 
 /** Describes a follower's catch-up progress in one line, for the log and the web console. */
 export function describeCatchUp(node: string, lagEntries: number, catchUp: CatchUp): string {
-  const { snapshot, logBytes, isTooSlow } = catchUp;
-  const received = `${formatBytes(catchUp.receivedBytesPerSecond)}/s`;
+  const { snapshot, logBytes, isTooSlow, receivedBytesPerSecond, writtenBytesPerSecond } = catchUp;
   const state =
     snapshot === null
       ? `it lacks ${counted(lagEntries, 'entry', 'entries')} (${formatBytes(logBytes)})`
       : `it has ${formatNumber(snapshot.items)} of ${counted(snapshot.totalItems, 'item')} of a snapshot ` +
         `(${formatBytes(snapshot.bytes)}), and ${formatBytes(logBytes)} of log follow`;
   if (!isTooSlow) return `${node} is catching up: ${state}`;
-  return (
-    `${node} cannot catch up: it receives ${received}, and the cluster writes ` +
-    `${formatBytes(catchUp.writtenBytesPerSecond)}/s; ${state}. Give it a faster link or disk, or reduce the writes`
-  );
+  // Both rates are 0 in the first sample of a snapshot, because a rate needs two samples.
+  const rates =
+    receivedBytesPerSecond === 0 && writtenBytesPerSecond === 0
+      ? ''
+      : `it receives ${formatBytes(receivedBytesPerSecond)}/s, and the cluster writes ${formatBytes(writtenBytesPerSecond)}/s; `;
+  return `${node} cannot catch up: ${rates}${state}. Give it a faster link or disk, or reduce the writes`;
 }
