@@ -38,9 +38,10 @@ it('repeats a run exactly', async () => {
   expect(await run()).toEqual(await run());
 });
 
+// At a lower rate, the page recovers even if its calls start in rounds and abandoned ones keep their places for 2 s.
 it.each(['get', 'put'] as const)('serves a popular page with %s again after a short pause', async (call) => {
   const limit = { by: 'signal', ms: 1000 } as const;
-  const page: Program = { via: 'client', pace: { perSecond: 150 }, call, target: 'hot', limit, startMs: 0 };
+  const page: Program = { via: 'client', pace: { perSecond: 200 }, call, target: 'hot', limit, startMs: 0 };
   await check({ ...CALM, syncMs: 40, programs: [page], disturbance: { kind: 'pause', atMs: 500, ms: 1500 } });
 });
 
