@@ -35,9 +35,10 @@ function listKeys(visit: Visit): unknown[] {
   const results = assumes.length === 0 ? [] : [JSON.stringify(assumes)];
   if (via === null) return [...results, input];
   const timer = timerOf(via.event);
-  // One wait tries all cancelled timers that would be due at the same time.
-  if (timer !== undefined && via.isLate) return [schedule(listMoves(visit)).timesMs.at(-1)];
-  return [...results, timer ?? via.event];
+  if (timer === undefined || !via.isLate) return [...results, timer ?? via.event];
+  // One wait tries all cancelled timers that would be due at the same time. That may be the wait that cancels them.
+  const [cancelledMs, dueMs] = schedule(listMoves(visit)).timesMs.slice(-2);
+  return cancelledMs === dueMs && timerOf(via.from.via?.event) !== undefined ? [] : [dueMs];
 }
 
 /** Numbers the repetitions of a name, such as those of two long paths that differ only in the middle. */

@@ -34,6 +34,24 @@ it('a deadline of a week does not cut the search off', () => {
   expect([kind, totalMs]).toEqual(['abstract', 604_800_000]);
 });
 
+it('a cancelled timer needs no path if the wait that cancels it ends when it is due', () => {
+  const { paths } = pathsOf({
+    machine: createMachine({
+      initial: 'open',
+      states: {
+        open: {
+          after: { 5: 'closed' },
+          initial: 'busy',
+          states: { busy: { after: { 5: 'idle' } }, idle: {} },
+        },
+        closed: { on: { open: 'open' } },
+      },
+    }),
+    all: true,
+  });
+  expect(paths.map(({ name }) => name)).toEqual(['open (ignored)', 'after 5 ms, open']);
+});
+
 it('a timer whose guard was false does not fire again', () => {
   const machine = createMachine({ after: { 5: { guard: () => false, actions() {} } } });
   expect(pathsOf({ machine, all: true }).paths.map(({ name }) => name)).toEqual([
