@@ -23,6 +23,8 @@ const NEEDS_BROWSER = new RegExp(
 );
 /** The message of an error in a file that was written for the other module format. */
 const NEEDS_OTHER_FORMAT = /^(require|module|exports|__dirname|__filename) is not defined/;
+/** The message of the `SyntaxError` for an import of a name that the other module does not export. */
+const LACKS_EXPORT = /does not provide an export named/;
 /** XState needs several frames for each level of a chart, so V8's default of ten ends before the user's file. */
 const STACK_FRAMES = 100;
 
@@ -132,6 +134,7 @@ function orOtherLoader(hint: string): string {
 }
 
 function hintFor(error: unknown, message: string): string {
+  if (LACKS_EXPORT.test(message)) return orOtherLoader('correct the import');
   if (error instanceof SyntaxError) return orOtherLoader('correct the syntax');
   if (/^ERR_/.test(Object(error).code) || NEEDS_OTHER_FORMAT.test(message))
     return orOtherLoader('correct the module');
@@ -145,7 +148,7 @@ function reasonOf(error: unknown): string {
   const { message, stack = '' } = error instanceof Error ? error : { message: String(error) };
   const text = message.replace(/\s+/g, ' ').trim();
   // The stack of a failed link has only the callers of the loader.
-  if (text.includes('does not provide an export named')) return text;
+  if (LACKS_EXPORT.test(text)) return text;
   const frames = stack.matchAll(/^\s+at (?:async )?(?:.*? \()?((?:file:\/\/|\/|\w:\\).*)(:\d+:\d+)\)?$/gm);
   for (const [, location = '', position] of frames) {
     const file = location.startsWith('file:') ? fileURLToPath(location) : location;

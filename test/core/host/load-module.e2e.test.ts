@@ -375,7 +375,7 @@ const REFUSED: [string, RegExp, RegExp][] = [
   ['typo.ts', /^typo\.ts cannot be loaded: no such state \(src.typo\.ts:3:1\)$/, /^correct the module$/],
   ['unknown.mjs', /windwo is not defined \(unknown\.mjs:1:18\)$/, /^correct the module$/],
   ['text.mjs', /cannot be loaded: a text$/, /^correct the module$/],
-  ['quick/unexported.mts', /does not provide an export named 'absent'$/, /syntax/],
+  ['quick/unexported.mts', /does not provide an export named 'absent'$/, /^correct the import\. /],
   ['esm/fails.ts', /failed \(esm.parts.fails\.ts:3:7\)$/, /^correct the module$/],
   ['mixed/fails.mts', /failed \(mixed.fails\.ts:3:7\)$/, /^correct the module$/],
   ['torn.mjs', /\(torn\.mjs:1:19\)$/, /syntax/],
