@@ -40,22 +40,26 @@ function mutateChart(chart: AnyStateMachine): Named<AnyStateMachine>[] {
   ];
 }
 
-/** `mutantsOf` drops an `enqueueActions` as a whole. These copies of a config drop only its updates, or only its messages. */
+/**
+ * `mutantsOf` drops a `handle` or an `enqueueActions` as a whole. These copies of a config drop only its updates, or only
+ * its messages.
+ */
 function splitActions<Part>(part: Part): Named<Part>[] {
   const { type, collect } = Object(part) as { type?: unknown; collect: Collect };
   if (type === 'xstate.enqueueActions') {
-    if (!String(collect).includes('enqueue.assign(') || !String(collect).includes('enqueue(')) return [];
+    if (!String(collect).includes('enqueue.assign(') || !/enqueue(\.emit)?\(/.test(String(collect)))
+      return [];
     const ignore = () => {};
+    const ignoring = (method: string): ProxyHandler<object> => ({
+      get: (all, name) => (name === method ? ignore : Reflect.get(all, name)),
+    });
     const changed = (handler: ProxyHandler<object>) =>
       enqueueActions((args, params) =>
         collect({ ...args, enqueue: new Proxy(args.enqueue, handler) }, params),
       ) as Part;
     return [
-      [
-        'without its update',
-        changed({ get: (all, name) => (name === 'assign' ? ignore : Reflect.get(all, name)) }),
-      ],
-      ['without its messages', changed({ apply: ignore })],
+      ['without its update', changed(ignoring('assign'))],
+      ['without its messages', changed({ ...ignoring('emit'), apply: ignore })],
     ];
   }
   if (typeof part !== 'object' || part === null) return [];

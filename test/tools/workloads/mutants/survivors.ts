@@ -3,12 +3,16 @@ function lacking(transition: string, action = 'action 1'): string[] {
   return [`${transition}: removed`, `${transition}: without ${action}`];
 }
 
+/** The reason for which an action that only sends messages survives without its update. */
+const NO_UPDATE = 'the action has no update';
+
 /** A Raft leader that keeps the match indexes of its earlier term. */
 export const STALE_MATCH_INDEX = 'leader exit: without action 1';
 
 /** For each solution, the mutants that a campaign passes, by the reason. */
 export const SURVIVORS: Record<string, Record<string, readonly string[]>> = {
   broadcast: {
+    [NO_UPDATE]: ['resend without its update'],
     'without acknowledgements, nodes only repeat more messages': [
       '(root) gossip: without action 2',
       ...lacking('(root) gossip_ok'),
@@ -33,7 +37,9 @@ export const SURVIVORS: Record<string, Record<string, readonly string[]>> = {
   'txn-read-committed': {
     'read committed allows every read to return the initial state': ['txn without its update'],
   },
+  'txn-rw-register': { [NO_UPDATE]: ['confirmBatch without its update'] },
   lww: {
+    [NO_UPDATE]: ['gossip without its update'],
     'the workload has no such request': lacking('(root) kv_merge', 'mergeEntries'),
     'the node that has accepted a write stores it, and keeps sending it to all others': [
       'register (root) merge: without store',
@@ -51,6 +57,7 @@ export const SURVIVORS: Record<string, Record<string, readonly string[]>> = {
     ],
   },
   raft: {
+    [NO_UPDATE]: ['replicate without its update'],
     'the guard is false only for a planted bug': [
       'follower after electionTimeout [mayCampaign]: without mayCampaign',
     ],
