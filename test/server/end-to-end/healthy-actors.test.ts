@@ -67,11 +67,13 @@ describe.each(STORES)('on %s', { timeout: 300_000 }, (store) => {
       await expect.poll(output, PATIENCE).toContain(`${work} in`);
     }
     const stopped = nodes.stop('n1');
-    process.kill(-Number(/query in (\d+)/.exec(output())?.[1]), 'SIGTERM');
+    const pid = Number(/query in (\d+)/.exec(output())?.[1]);
+    process.kill(-pid, 'SIGTERM');
     await expect.poll(output, PATIENCE).toContain('the program has ended');
     writeFileSync(gate, '');
     expect(await stopped).toBe(0);
-    expect(output().match(/the pool is closed/g)).toHaveLength(1);
+    // If the stop takes long, a second executor serves the open requests, and closes its own pool.
+    expect(output().match(new RegExp(`the pool is closed in ${pid}$`, 'gm'))).toHaveLength(1);
 
     await start('n1', HEALTHY);
     await expect.poll(listStates, PATIENCE).not.toContain('working');

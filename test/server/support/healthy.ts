@@ -12,7 +12,7 @@ let isPoolOpen = true;
 let isThrashing = false;
 process.on('SIGTERM', () => {
   isPoolOpen = false;
-  process.stdout.write('the pool is closed\n');
+  process.stdout.write(`the pool is closed in ${process.pid}\n`);
 });
 
 const WORK = {
