@@ -92,8 +92,9 @@ export function addActorRoutes(routes: RouteContext): void {
     POST: (request, reply) => {
       const body = parseRichBody(request);
       // In a path like `/actors/order/a/retry`, `retry` may be a command or part of the actor id. If the body has a
-      // `type`, it is an event, and `retry` is part of the id.
-      const type = isFields(body) && body.type === undefined ? matchSuffix(request, COMMANDS) : null;
+      // `type`, it is an event, and `retry` is part of the id. `send` is always a command, because an event whose
+      // caller has forgotten the wrapper would otherwise reach another actor.
+      const type = matchSuffix(request, isFields(body) && body.type === undefined ? COMMANDS : ['send']);
       return change(buildCaller(request), buildPost(type, parseTarget(request, type), body), request, reply);
     },
     PUT: async (request, reply) => {
@@ -196,9 +197,11 @@ function buildPost(
 ): ActorCall {
   if (command === null) return { type: 'send', actor, id, event: body };
   if (command !== 'send') return buildRepair(command, { actor, id }, body as object);
-  const { event, input, ...others } = body as { readonly event?: unknown; readonly input?: unknown };
+  const { event, input, ...others } = isFields(body) ? body : {};
   if (event === undefined || Object.keys(others).length > 0)
-    throw malformed('the body must be {"event": {"type": …}, "input": …}; the input may be left out');
+    throw malformed(
+      'the body must be {"event": {"type": …}, "input": …}; the input may be left out. If the id of the actor ends in /send, write %2Fsend',
+    );
   return { type: 'send', actor, id, event, input };
 }
 

@@ -1,5 +1,5 @@
 import { expect, expectTypeOf, it } from 'vitest';
-import { assign, setup } from 'xstate';
+import { assign, createMachine, setup } from 'xstate';
 import { z } from 'zod';
 import type { Authorize } from '../../../src/server/index.ts';
 import { replayHistory } from '../../../src/server/testing/scenario/replay-history.ts';
@@ -120,6 +120,18 @@ it('the input passes its schema, and a malformed body is refused', async () => {
     },
     required: ['event'],
   });
+});
+
+it('an event without its wrapper is refused, and reaches no actor whose id ends in /send', async () => {
+  const { ask } = await ownNodes({ open: createMachine({ on: { ADD: { actions: assign({}) } } }) });
+  const refusal = { status: 400, body: { text: expect.stringContaining('%2Fsend') } };
+  for (const body of [ADD, { ...ADD, input: EUR }, [], null])
+    expect(await ask('POST', '/actors/open/a/send', body), JSON.stringify(body)).toMatchObject(refusal);
+  expect((await ask('GET', '/actors/open')).body.items).toEqual([]);
+
+  for (const id of ['a%2Fsend', 'send'])
+    expect(await ask('POST', `/actors/open/${id}`, ADD)).toMatchObject({ status: 200 });
+  expect((await ask('GET', '/actors/open')).body.items).toMatchObject([{ id: 'a/send' }, { id: 'send' }]);
 });
 
 it.each(Object.entries({ 'without a schema': cart, 'with a schema': checked }))(
