@@ -3,7 +3,7 @@ import { Prng } from '../../core/util/prng.ts';
 import { inWords, numberOption, UsageError } from '../../core/util/usage.ts';
 import { type Assumption, type Assumptions, listAssumptions, NodeFailures } from './assumptions.ts';
 import type { Fault, ParameterValue } from './fault.ts';
-import { ALL_FAULTS, createFaultPrng, FAULTS } from './index.ts';
+import { ALL_FAULTS, FAULTS } from './index.ts';
 import { isTriggered } from './triggered.ts';
 
 /**
@@ -226,15 +226,15 @@ const SHARE_BESIDE_DEMANDING = 0.25;
 export function drawInjections(seed: number, faults: readonly Fault[]): readonly Injection[] {
   const prng = new Prng(seed ^ 0xfa17);
   const drawn = FAULTS.flatMap((fault) => {
-    const own = createFaultPrng(fault, prng);
+    const own = prng.fork();
     const { share, as } = fault.drawn;
     const isPresent = own.chance(share);
     const text = `${fault.name}${own.pick(as)}`;
-    return isPresent && faults.includes(fault) ? [{ fault, text }] : [];
+    return isPresent && faults.includes(fault) ? [{ fault, text, own }] : [];
   });
   const needsCalm = ({ fault }: { readonly fault: Fault }) => fault.needsElections ?? fault.needsSnapshots;
   const share = drawn.some(needsCalm) ? SHARE_BESIDE_DEMANDING : 1;
-  const kept = drawn.filter((one) => needsCalm(one) || prng.chance(share));
+  const kept = drawn.filter((one) => needsCalm(one) || one.own.chance(share));
   const companions = kept.flatMap(({ fault }) => fault.drawn.with ?? []);
   const others = kept.filter(({ fault }) => !companions.includes(fault.name)).map(({ text }) => text);
   return [...others, ...companions].map((text) => readInjection(text));

@@ -1,5 +1,3 @@
-import { fmix32, hash } from '../../core/util/hash.ts';
-import { Prng } from '../../core/util/prng.ts';
 import { badLink } from './bad-link.ts';
 import { bitFlip } from './bit-flip.ts';
 import { clockSkew } from './clock-skew.ts';
@@ -26,8 +24,8 @@ import { stuckDisk } from './stuck-disk.ts';
 import { transfer } from './transfer.ts';
 import { TRIGGERED_FAULTS } from './triggered.ts';
 
-/** The faults that fork their PRNGs in this order. A change of this list would change the run of every seed. */
-const FORKING_FAULTS: readonly Fault[] = [
+/** The faults that a seed can draw. They fork their PRNGs in this order, so add a new one at the end. */
+export const FAULTS: readonly Fault[] = [
   kill,
   killAll,
   pause,
@@ -56,17 +54,8 @@ const FORKING_FAULTS: readonly Fault[] = [
   rollingReplacement,
   rollback,
   leaderChurn,
+  noSpace,
+  killMinority,
 ];
 
-/** The faults that derive their PRNGs from their names. A new fault belongs here, and changes only the seeds that draw it. */
-const DERIVING_FAULTS: readonly Fault[] = [noSpace, killMinority];
-
-/** The faults that a seed can draw. */
-export const FAULTS: readonly Fault[] = [...FORKING_FAULTS, ...DERIVING_FAULTS];
-
 export const ALL_FAULTS: readonly Fault[] = [...FAULTS, ...LOAD_FAULTS, ...TRIGGERED_FAULTS];
-
-/** Returns the PRNG of a fault. Call it once for each fault, in the order of `ALL_FAULTS`. */
-export function createFaultPrng(fault: Fault, prng: Prng): Prng {
-  return DERIVING_FAULTS.includes(fault) ? new Prng(fmix32(hash(prng.state, fault.name))) : prng.fork();
-}

@@ -12,7 +12,7 @@ import type {
   WriteOutcome,
 } from './fault.ts';
 import { crashesNode, type Injection, listTargets, type TimedFault } from './grammar.ts';
-import { ALL_FAULTS, createFaultPrng, FAULTS } from './index.ts';
+import { ALL_FAULTS, FAULTS } from './index.ts';
 import { kill, killOne } from './kill.ts';
 import { isLoadFault, LOAD_FAULTS } from './load.ts';
 import { SendClassifier } from './sends.ts';
@@ -109,7 +109,7 @@ export class FaultScheduler {
     const { prng, load } = this.#options;
     const byTurns = injections.filter(({ perSecond }) => perSecond === null);
     for (const fault of injections.some(isLoadFault) ? [...FAULTS, ...LOAD_FAULTS] : FAULTS) {
-      const own = createFaultPrng(fault, prng);
+      const own = prng.fork();
       for (const injection of injections) {
         if (injection.fault !== fault.name) continue;
         const cluster = this.#clusterFor(fault, own.fork(), injection.parameter);
