@@ -3,7 +3,7 @@ import type { performPlayTask } from '../tools/cli/play-protocol.ts';
 import { registerActors, registerProtocol } from '../tools/cli/sim.ts';
 import { MODULE_RUNS, replyTo, type SimulationTask } from '../tools/simulator/task.ts';
 
-/** A process of `startWorkers` (worker-pool.ts). Its argument is the module of `--actors`, or empty. */
+/** A process of `startWorkers` (worker-pool.ts). Its argument is the module of a scenario, or empty. */
 
 /**
  * Ends the process when its parent has ended, even if the parent was killed. The sign is that the pipe at stdin

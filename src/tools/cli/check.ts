@@ -88,8 +88,7 @@ const CHECK = BOUNDED.option(
     `stop after this many seconds (default: ${ROUNDS_SECONDS} for rounds, and otherwise no limit)`,
     integer(0, Number.MAX_SAFE_INTEGER),
   )
-  .option('--test <file>', 'write the counterexample as a Vitest test')
-  .addOption(new Option('--actors <file>').hideHelp());
+  .option('--test <file>', 'write the counterexample as a Vitest test');
 for (const limit of LIMITS)
   if (!OWN_LIMITS.has(limit)) CHECK.addOption(new Option(`--${limit} <n>`).hideHelp());
 for (const { name, purpose, limits } of PROTOCOLS) {

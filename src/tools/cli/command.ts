@@ -11,7 +11,7 @@ import { numberOption, oneOf, UsageError } from '../../core/util/usage.ts';
 
 /**
  * What all commands share: commander, with our usage errors. A command is a definition and a function, and has a line
- * in main.ts.
+ * in program.ts.
  *
  * @example
  * const GREET = command('greet', 'Greets a node.')
@@ -75,22 +75,14 @@ export function command(name: string, description: string) {
 
 /** Begins the definition of a command that takes the user's module, which `fileOf` returns. */
 export function moduleCommand(name: string, description: string) {
-  return command(name, description)
-    .usage('[file] [options]')
-    .argument('[file...]')
-    .addOption(new Option('--protocol <file>').hideHelp());
+  return command(name, description).usage('[file] [options]').argument('[file...]');
 }
 
 /**
- * The user's module: the operand, or the value of one of its aliases.
+ * The user's module, which is the only operand.
  * @throws UsageError if there are several
  */
-export function fileOf(given: {
-  operands: [string[]];
-  protocol?: string;
-  actors?: string;
-}): string | undefined {
-  const [file, extra] = [given.protocol ?? [], given.actors ?? [], given.operands[0]].flat();
+export function fileOf({ operands: [[file, extra]] }: { operands: [string[]] }): string | undefined {
   if (extra === undefined) return file;
   throw new UsageError(`unexpected argument "${extra}" beside "${file}"`, 'name only one file');
 }

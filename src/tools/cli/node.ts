@@ -67,6 +67,7 @@ ${WORKLOADS.filter((name) => !isKeyValue(name)).join(', ')}: the protocol of tha
 (default: $ACTORUM_WORKLOAD, or lin-kv)`,
     choice(WORKLOADS),
   )
+  .option('--protocol <file>', 'the same as the argument [file]')
   .addOption(new Option('--report-steps').hideHelp())
   .addOption(new Option('--no-client-charts').hideHelp())
   .option(
@@ -141,7 +142,7 @@ Examples:
 function readOptions(args: readonly string[]) {
   const given = parse(NODE, args);
   if (given === null) return null;
-  const protocol = fileOf(given);
+  const protocol = fileOf({ operands: [[given.protocol ?? [], given.operands[0]].flat()] });
   if (protocol !== undefined && (given.workload || given.join))
     throw new UsageError(
       `${given.join ? '--join' : '--workload'} does not work with the file "${protocol}"`,

@@ -16,7 +16,6 @@ const SIM = clusterCommand(
 
 The file exports a protocol (docs/write-a-protocol.md) or durable actors (docs/test-your-actors.md). Without a file, the nodes are Actorum's own.`,
 )
-  .addOption(new Option('--actors <file>').hideHelp())
   .option('--shrink', 'shrink a failed run also with --json')
   .option('--no-shrink', 'show a failed run as it happened, without searching for a shorter one')
   .option('--verbose', 'print faults and leader changes as they happen')
@@ -57,7 +56,7 @@ export async function readArguments(args: readonly string[]) {
   if ((given.inspect ?? given.inspectUrl) !== undefined && given.testCount > 1)
     refuseOption('--test-count', given.testCount, '--inspect and --inspect-url show one run');
   const file = fileOf(given);
-  const hasActors = file !== given.protocol && !isProtocol((await loadUnderTest(file!)).default);
+  const hasActors = file !== undefined && !isProtocol((await loadUnderTest(file)).default);
   const module = hasActors ? { actors: file } : { protocol: file };
   return {
     ...given,

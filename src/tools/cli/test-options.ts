@@ -117,7 +117,6 @@ export function readArguments(args: readonly string[]) {
   if (given === null) return null;
   const forNode = args.slice(end + 1);
   if (given.bin === undefined) return { ...given, file: fileOf(given), forNode };
-  refuseOption('--protocol', given.protocol, '--bin names the program');
   // Maelstrom passes the words that belong to no option to the program.
   return { ...given, file: undefined, forNode: [...given.operands[0], ...forNode] };
 }

@@ -22,7 +22,7 @@ const WORKER = new URL(
 /**
  * Starts child processes as tasks need them, with the Node flags of this process. They are processes and not threads, so
  * that one that runs out of memory does not affect the others.
- * @param actors the module of `--actors`
+ * @param actors the module of a scenario
  */
 export function startWorkers(processes: number, actors = '', worker: URL = WORKER): Tinypool {
   return new Tinypool({

@@ -30,9 +30,9 @@ export type RunOutcome = {
   readonly judgements: readonly Judgement[];
   /** What is printed before the verdict. The lines of `--verbose` are missing if a callback took them. */
   readonly lines: readonly string[];
-  /** With `--actors` and `--protocol`: the properties, and the states of actors, that the run has not exercised. */
+  /** For a user's module: the properties, and the states of actors, that the run has not exercised. */
   readonly unseen?: readonly string[] | undefined;
-  /** These three are only for `--protocol`. */
+  /** These three are only for a user's protocol. */
   readonly transitions?: TransitionCoverage | undefined;
   readonly assumptions?: string | undefined;
   readonly hasDroppedLogs: boolean;
@@ -66,7 +66,7 @@ export type Watchers = {
 /** A run that was performed in this process. */
 export type FinishedRun = { readonly outcome: RunOutcome; readonly source: () => RunSource };
 
-/** The modules of `--actors` and `--protocol` that this process has loaded, each with a function that creates its runs. */
+/** The users' modules that this process has loaded, each with a function that creates its runs. */
 export const MODULE_RUNS = new Map<string | undefined, typeof createRun>();
 
 /** A run of any workload that has not begun. @param observe called for each line of `--verbose` */

@@ -6,7 +6,7 @@ import { ActorTypes } from '../../../src/server/actors/model/actor-types.ts';
 
 /**
  * `actorum serve --actors` ended with "Cannot convert undefined or null to object" if the module imported a value from
- * `actorum/node`. So did `actorum sim --actors` with a second copy of the testing library.
+ * `actorum/node`. So did `actorum sim` with a second copy of the testing library.
  *
  * Cause: the loader lists every machine that is created while the module loads. Those imports accelerate a chart, so
  * the list had the accelerator's recording copy. That copy had lost `actors` and `delays` of its implementations.

@@ -58,5 +58,5 @@ const TYPES = [
   'CLEAR',
 ];
 
-/** A scenario with contexts long enough for deltas. `actorum sim --actors` also takes this file. */
+/** A scenario with contexts long enough for deltas. `actorum sim` also takes this file. */
 export default scenario({ actors: { notes }, events: { notes: TYPES.map((type) => ({ type })) } });

@@ -30,15 +30,15 @@ async function simulate(call: string, options = '') {
     join(folder, file),
     `import * as charts from './charts.mjs';\nexport default charts.${call};`,
   );
-  const line = `--protocol ${file} --seed 1 --nemesis none --time-limit 1 --latency 1 ${options}`;
+  const line = `${file} --seed 1 --nemesis none --time-limit 1 --latency 1 ${options}`;
   return (await runCommand(simCommand, line.trim().split(' '), folder)).stdout;
 }
 
 const NAIVE = 'examples/protocols/naive';
 
 it.each([
-  ['sim', `--protocol ${NAIVE}/lin-kv.ts --seed 1 --time-limit 1`, /^FAILED: NOT LINEARIZABLE.*\(seed 1\)$/],
-  ['sim', `--protocol ${NAIVE}/echo.ts --seed 1 --test-count 9 --jobs 1`, /^FAILED: .*wrong-echo/],
+  ['sim', `${NAIVE}/lin-kv.ts --seed 1 --time-limit 1`, /^FAILED: NOT LINEARIZABLE.*\(seed 1\)$/],
+  ['sim', `${NAIVE}/echo.ts --seed 1 --test-count 9 --jobs 1`, /^FAILED: .*wrong-echo/],
   ['sim', '-w echo --seed 1 --time-limit 1', /^OK: /],
   ['sim', '-w lww-kv --seed 3 --time-limit 0.5 --test-count 2 --jobs 1', /^OK: /],
   [

@@ -12,7 +12,7 @@ const simulate = async (line: string) => JSON.parse((await sim(`--time-limit 0.5
 
 const ECHO = 'examples/protocols/echo.ts';
 
-it.each([`${ECHO} --nodes 2`, `--nodes n1,n2 --protocol ${ECHO}`])('check and sim take %s', async (line) => {
+it.each([`${ECHO} --nodes 2`, `--nodes n1,n2 ${ECHO}`])('check and sim take %s', async (line) => {
   expect((await runCommand(checkCommand, line.split(' '))).stdout).toContain('2 nodes');
   expect((await simulate(`${line} --seed 1`)).replay).toContain(`sim ${ECHO} --seed 1 --nodes 2`);
 });

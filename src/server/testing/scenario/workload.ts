@@ -35,7 +35,7 @@ const REPLIES: ReplyShapes = {
   read: [{ type: 'read_ok', fields: { value: anything, commit_index: index } }],
 };
 
-/** The workload of `--actors`: clients send the events of a scenario, and read the actors. */
+/** The workload of a scenario: clients send its events, and read the actors. */
 export function actorsWorkload(scenario: Scenario): Workload {
   // An actor that cannot start is a usage error, and no failure of a run.
   requestsOf(scenario);

@@ -25,9 +25,8 @@ function save(name: string, source: string, variables: object = {}): string {
 }
 
 const check = (line: string) => runCommand(checkCommand, line.split(' '), folder);
-const sim = (line: string) =>
-  runCommand(simCommand, `--jobs 1 --no-shrink --protocol ${line}`.split(' '), folder);
-const test = (line: string) => runCommand(testCommand, `--protocol ${line}`.split(' '), folder);
+const sim = (line: string) => runCommand(simCommand, `--jobs 1 --no-shrink ${line}`.split(' '), folder);
+const test = (line: string) => runCommand(testCommand, line.split(' '), folder);
 const ending = (status: number, text: string) => ({ status, stdout: expect.stringContaining(text) });
 
 describe.each([
@@ -257,7 +256,7 @@ describe('all commands', () => {
       status: 0,
       stderr: 'the package sees strict\n',
     });
-    for (const command of ['check', 'sim --protocol', 'test --protocol'])
+    for (const command of ['check', 'sim', 'test'])
       expect(actorum(`${command} ${file}`), command).toMatchObject({
         status: 2,
         stderr: expect.stringMatching(/^the package sees strict\n.*nothing to check/),

@@ -57,7 +57,7 @@ function saveWithBug(lab: string, bug: string): string {
 }
 
 function simulate(lab: string, bug: string, options: string) {
-  const args = `--protocol ${saveWithBug(lab, bug)} --jobs 1 ${options}`;
+  const args = `${saveWithBug(lab, bug)} --jobs 1 ${options}`;
   return runCommand(simCommand, args.split(' '), folder);
 }
 

@@ -42,7 +42,7 @@ async function expectRun(
   command: typeof simCommand | typeof testCommand,
   [call, options, status, output]: Case,
 ) {
-  const args = `--protocol ${writeModule(call)} --seed 1 ${options}`.split(' ');
+  const args = `${writeModule(call)} --seed 1 ${options}`.split(' ');
   const result = await runCommand(command, args, folder);
   expect(result.stdout + result.stderr).toMatch(output);
   expect(result.status, result.stdout + result.stderr).toBe(status);
@@ -209,7 +209,7 @@ describe('test with real processes', () => {
 
 it('sim traces the steps of client charts, and charts draws them beside the roles and the model', async () => {
   const file = writeModule('blockingLock()');
-  await runCommand(simCommand, `--protocol ${file} --seed 1 ${CALM} --trace trace.jsonl`.split(' '), folder);
+  await runCommand(simCommand, `${file} --seed 1 ${CALM} --trace trace.jsonl`.split(' '), folder);
   expect(readFileSync(join(folder, 'trace.jsonl'), 'utf8')).toMatch(/"node":"c1".*"type":"operation"/);
   await runCommand(chartsCommand, [`./${file}`, '--format', 'mermaid', '--out', 'drawn'], folder);
   expect(readdirSync(join(folder, 'drawn')).sort()).toEqual(['client.mmd', 'lock.mmd', 'server.mmd']);

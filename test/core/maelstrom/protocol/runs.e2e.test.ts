@@ -23,7 +23,7 @@ function run(command: typeof simCommand | typeof testCommand, call: string, opti
     import * as charts from './charts.mjs';
     export default protocol(charts.${call});`,
   );
-  return runCommand(command, `--protocol ${file} --seed 1 ${options}`.trim().split(' '), folder);
+  return runCommand(command, `${file} --seed 1 ${options}`.trim().split(' '), folder);
 }
 
 const sim = (call: string, options: string) =>

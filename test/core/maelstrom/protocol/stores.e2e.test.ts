@@ -26,7 +26,7 @@ describe.each(STORES)('the lesson $lesson', ({ lesson, solution, bounds, mistake
     const checked = await runCommand(checkCommand, `${file} --nodes 2 ${bounds}`.trim().split(' '));
     expect(checked).toMatchObject({ status: 0, stdout: expect.not.stringContaining('not exercised') });
     const options = '--seed 1 --time-limit 3 --nemesis kill@0.5,partition@0.5,duplicate';
-    const simulated = await runCommand(simCommand, `--protocol ${file} ${options}`.split(' '));
+    const simulated = await runCommand(simCommand, `${file} ${options}`.split(' '));
     expect(simulated.status, simulated.stdout).toBe(0);
   });
 });

@@ -27,7 +27,7 @@ writeFileSync(
 );
 
 it.runIf(SOAK)('check shows the fewest events that book a seat twice', () => {
-  const { status, stdout } = actorum('check', '--actors', 'seats.ts', '--json');
+  const { status, stdout } = actorum('check', 'seats.ts', '--json');
   const { property, trace } = JSON.parse(stdout) as {
     property: string;
     trace: { event: { type: string } }[];
@@ -55,17 +55,7 @@ it('sim finds the bug, and shows the events that led there', async () => {
 });
 
 it.runIf(SOAK)('sim finds the same bug in its worker processes, and prints a command that repeats it', () => {
-  const { status, stdout } = actorum(
-    'sim',
-    '--actors',
-    'seats.ts',
-    '--test-count',
-    '50',
-    '--seed',
-    '1',
-    '--jobs',
-    '2',
-  );
+  const { status, stdout } = actorum('sim', 'seats.ts', '--test-count', '50', '--seed', '1', '--jobs', '2');
   const [story = 'no story'] =
     /^The .*events that led there:[\s\S]*"no seat is booked twice" does not hold/m.exec(stdout) ?? [];
   const [, command = ''] = /^replay: npx actorum (.*)/m.exec(stdout) ?? [];
@@ -75,15 +65,15 @@ it.runIf(SOAK)('sim finds the same bug in its worker processes, and prints a com
 
 it('a trace has the chart of the machine, and the steps of its actors', async () => {
   const options = '--seed 1 --nodes 1 --time-limit 2 --nemesis none --trace run.jsonl'.split(' ');
-  await runCommand(withServer(simCommand), ['--actors', ORDER, ...options], cwd);
+  await runCommand(withServer(simCommand), [ORDER, ...options], cwd);
   const trace = readFileSync(join(cwd, 'run.jsonl'), 'utf8');
   expect(trace).toMatch(/"kind":"chart".*"chart":"order actor".*refunding/);
   expect(trace).toMatch(/"actor":"order order-\d+","chart":"order actor".*"state":"paid"/);
 });
 
 it.each([
-  [['--actors', 'nothing.ts'], 'there is no file "nothing.ts"'],
-  [['--actors', ORDER, '--workload', 'lin-kv'], 'order.ts exports no protocol'],
+  [['nothing.ts'], 'there is no file "nothing.ts"'],
+  [[ORDER, '--workload', 'lin-kv'], 'order.ts exports no protocol'],
 ])('wrong usage exits with 2 (%#)', async (args, text) => {
   expect(await runCommand(withServer(simCommand), args, cwd)).toMatchObject({
     status: 2,

@@ -12,7 +12,7 @@ export const CALM = {
   'max-delay-ms': '3',
 };
 
-/** Simulates a scenario, as `actorum sim --actors` does with these options. */
+/** Simulates a scenario, as `actorum sim` does with these options. */
 export function simulateActors(
   given: Scenario | { readonly scenario: unknown },
   seed: number,

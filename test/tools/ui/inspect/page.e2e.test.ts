@@ -366,7 +366,7 @@ describe.skipIf(executable === null)('the page, in a browser', () => {
       await page.addInitScript(`new MutationObserver(() => {
       window.deniedChart ||= document.querySelector('.drawing .empty')?.textContent.includes('no chart');
     }).observe(document, { subtree: true, childList: true, characterData: true })`);
-      await page.goto(recorded(['--actors', order, '--seed', '3', '--nodes', '3', '--nemesis', 'none']).url);
+      await page.goto(recorded([order, '--seed', '3', '--nodes', '3', '--nemesis', 'none']).url);
       await page.waitForSelector('.stage .drawing [data-state^="order actor."].active', { timeout: 60_000 });
       expect(await page.evaluate('window.deniedChart')).toBeFalsy();
       await page.keyboard.press('End');

@@ -107,8 +107,7 @@ const announced = (messages: readonly Message[] = []) =>
 
 it('announces the children of a protocol with their parent and their own charts', async () => {
   const { url, connections } = await listen(0);
-  const options =
-    '--protocol test/tools/ui/inspect/counter.mjs --seed 1 --time-limit 1 --nodes 1 --nemesis none';
+  const options = 'test/tools/ui/inspect/counter.mjs --seed 1 --time-limit 1 --nodes 1 --nemesis none';
   await runCommand(simCommand, [...options.split(' '), '--inspect-url', url]);
   await expect
     .poll(() => Object.values(replay(connections.flat())), PATIENT)

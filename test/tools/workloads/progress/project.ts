@@ -9,8 +9,8 @@ import { runCommand } from '../../../support/command.ts';
 
 const COMMANDS = {
   check: [checkCommand, ''],
-  sim: [simCommand, '--seed 1 --jobs 1 --no-shrink --protocol '],
-  test: [testCommand, '--seed 1 --no-report --protocol '],
+  sim: [simCommand, '--seed 1 --jobs 1 --no-shrink '],
+  test: [testCommand, '--seed 1 --no-report '],
 } as const;
 
 export type Command = keyof typeof COMMANDS;
