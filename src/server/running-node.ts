@@ -41,6 +41,9 @@ export type Serving = Omit<HttpServer, 'close'> & {
   close(): Promise<void>;
 };
 
+/** A node whose start has succeeded. Its stack of closers stops it. */
+export type Started = Omit<Serving, 'close'>;
+
 /** What the HTTP port and the etcd port of one node have in common. */
 export type SharedByPorts = Pick<HttpOptions, 'auditLog' | 'budget' | 'etcdMetrics'>;
 

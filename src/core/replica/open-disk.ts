@@ -47,7 +47,7 @@ export type NodeStorage = {
  * A check of an existing directory's superblock, which throws to refuse the directory. It runs before any data are
  * written, so a refused directory keeps its data.
  */
-type ValidateSuperblock = (superblock: Superblock) => void | Promise<void>;
+export type ValidateSuperblock = (superblock: Superblock) => void | Promise<void>;
 
 /**
  * Opens a data directory for this process alone.

@@ -1,0 +1,52 @@
+import type { Logger } from '../core/host/log.ts';
+import type { DataKind, ValidateSuperblock } from '../core/replica/open-disk.ts';
+import { type NodeStorage, openStorage } from '../core/replica/open-disk.ts';
+import type { OpenedDisk } from '../core/replica/replica.ts';
+import type { Closers } from './closers.ts';
+import type { ServeOptions } from './options.ts';
+import { logFormatRaises } from './running-node.ts';
+import { awaitSavedInvitation } from './stores/saved-invitation.ts';
+
+/**
+ * Locks and reads the node's data directory.
+ * @param check throws to refuse the directory, before anything is written to it
+ * @returns null if the data is corrupt or was refused. The reason is logged
+ * @throws UsageError if the directory cannot be used at all, or another node uses it
+ */
+export async function openDataDirectory(
+  { dataDir, formatOption }: ServeOptions,
+  kind: DataKind,
+  log: Logger,
+  closers: Closers,
+  check: ValidateSuperblock = () => {},
+): Promise<NodeStorage | null> {
+  const storage = await openStorage(dataDir, kind, log, {
+    option: formatOption('dataDir'),
+    validatesOnOpen: true,
+    check,
+  });
+  if (storage === null) return null;
+  closers.add(() => storage.close());
+  closers.add(() => awaitSavedInvitation(dataDir));
+  return storage;
+}
+
+/**
+ * Opens the storage for the node `id`. If the data directory is unusable, or belongs to another node or cluster, logs
+ * the reason and returns null.
+ */
+export function openDiskOf(
+  storage: NodeStorage,
+  id: string,
+  voters: readonly string[],
+  log: Logger,
+): Promise<OpenedDisk | null> {
+  logFormatRaises(log, storage.format);
+  return new Promise((resolve) => {
+    storage.open(id, voters, (result) => {
+      if ('disk' in result) return resolve(result);
+      log.error('refusal' in result ? result.refusal : result.text);
+      resolve(null);
+    });
+  });
+}
