@@ -2,7 +2,7 @@
 # PostgreSQL 18.6: after VACUUM ANALYZE of an empty table, the generic plan for a search by primary key takes another index,
 # in which the key is the second column, and reads it through. enable_seqscan = off does not prevent that, and the plan stays
 # while the table grows. Seen: "Index Scan using plain_by_state". With a condition on that index, the plan takes the primary key.
-# src/server/stores/postgres/migrations/0001-initial.sql has such conditions, and test/server/stores/postgres/plans.test.ts counts the pages of each call.
+# src/server/stores/postgres/migrations/functions.sql has such conditions, and test/server/stores/postgres/plans.test.ts counts the pages of each call.
 set -euo pipefail
 folder=$(mktemp -d)
 chmod 777 "$folder"

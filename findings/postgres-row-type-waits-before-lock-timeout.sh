@@ -2,7 +2,7 @@
 # PostgreSQL 13.23: "SET lock_timeout" on a function does not cover all waits of its call. If the function returns the row
 # type of a locked table, a new connection waits for that lock before the setting applies. Seen: "returns table (…)" ends with
 # "lock timeout" after 100 ms, and "returns setof" only with the "statement timeout" of the connection.
-# load_actors in src/server/stores/postgres/migrations/0001-initial.sql therefore lists its columns.
+# load_actors in src/server/stores/postgres/migrations/functions.sql therefore lists its columns.
 set -euo pipefail
 folder=$(mktemp -d)
 chmod 777 "$folder"

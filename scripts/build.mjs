@@ -159,7 +159,7 @@ const partsOfRxjs = {
 const inlineMigrations = {
   name: 'inline-migrations',
   setup: ({ onLoad }) =>
-    onLoad({ filter: /migrations[/\\]index\.ts$/ }, ({ path }) => {
+    onLoad({ filter: /postgres[/\\]migrations[/\\]index\.ts$/ }, ({ path }) => {
       const texts = readdirSync(dirname(path))
         .filter((name) => name.endsWith('.sql'))
         .sort()

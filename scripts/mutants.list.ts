@@ -814,7 +814,7 @@ export const MUTANTS: readonly Mutant[] = [
   // Only the owner of a partition commits to it.
   {
     name: 'PostgreSQL commits without the fence',
-    file: 'src/server/stores/postgres/migrations/0001-initial.sql',
+    file: 'src/server/stores/postgres/migrations/functions.sql',
     search: 'where p.session = own) then return false; end if;',
     replace: 'where p.session = own) then null; end if;',
     test: 'test/server/stores/postgres/store.test.ts',
@@ -823,7 +823,7 @@ export const MUTANTS: readonly Mutant[] = [
   // A long state is rebuilt from texts that other rows hold.
   {
     name: 'PostgreSQL deletes the base of a long view that only the actor needs',
-    file: 'src/server/stores/postgres/migrations/0001-initial.sql',
+    file: 'src/server/stores/postgres/migrations/functions.sql',
     search: '(select view_base from actor_rows where name = actor),',
     replace: '',
     test: 'test/server/stores/postgres/long-texts.test.ts',

@@ -18,13 +18,14 @@ import {
   UNUSED_RANGES,
   withoutBatch,
 } from './keys.ts';
+import { migrate } from './migrations/index.ts';
 import type { Codec } from './records.ts';
 import { createCorruptionError, StorageError } from './storage-error.ts';
 import { isValidBatch, readSuperblocks, type Superblock, type Validity } from './superblock.ts';
 
 /** The state that `recover` has found in an engine. */
 export type RecoveredState = {
-  /** Null if nothing was ever acknowledged. */
+  /** In the form of this release, whichever one wrote it. Null if nothing was ever acknowledged. */
   readonly superblock: Superblock | null;
   /** The entries of the log after its base. Those that the checkpoint covers are verified, and then evicted. */
   readonly entries: readonly Entry[];
@@ -86,7 +87,7 @@ export function recover<V>(
   const searchesState = state.count <= maxSearchedItems;
   const items = classifyItems(engine, newest, searchesState);
   return {
-    superblock: newest,
+    superblock: migrate(newest, engine, codec),
     entries: log.entries,
     tornKeys: [...log.torn, ...items.torn],
     garbage: [{ keys: [...log.garbage, ...items.garbage] }, ...items.generations],

@@ -1,6 +1,6 @@
 import type { Json } from '../../../machines/json.ts';
 import type { Checkpoint } from '../../../machines/raft/types.ts';
-import { describeWriter, isSupported, OLDEST_FORMAT } from '../wire/format.ts';
+import { canOpen, describeWriter, PREVIOUS_FORMAT } from '../wire/format.ts';
 import type { Engine, Key, Put } from './engine.ts';
 import { type SuperblockSlot, superblockKey } from './keys.ts';
 import type { Codec } from './records.ts';
@@ -82,7 +82,7 @@ export const EMPTY_TABLE: TableTotals = { count: 0, sum: 0, bytes: 0 };
 /** The superblock of an empty directory. */
 export function emptySuperblock(identity: Identity): Superblock {
   return {
-    format: OLDEST_FORMAT,
+    format: PREVIOUS_FORMAT,
     batch: 0,
     identity,
     incarnation: 0,
@@ -173,7 +173,7 @@ export function readSuperblocks<V>(
   const intactSuperblocks = copies.flatMap((copy) => (copy.status === 'intact' ? [copy.superblock] : []));
   // After the format has risen, the other slot keeps the previous one until the next batch.
   const format = Math.max(...intactSuperblocks.map((superblock) => superblock.format));
-  if (intactSuperblocks.length > 0 && !isSupported(format)) throw createUnknownFormatError(format);
+  if (intactSuperblocks.length > 0 && !canOpen(format)) throw createUnknownFormatError(format);
   const newest = intactSuperblocks.reduce<Superblock | null>(
     (best, superblock) => (best === null || superblock.batch > best.batch ? superblock : best),
     null,

@@ -383,7 +383,7 @@ export class Table<V> {
       ? this.#codec.encodeText(key, `[${JSON.stringify(name)},${value}]`)
       : this.#codec.encode(key, value === undefined ? [name] : [name, value]);
     const fingerprint = value === undefined ? null : this.#codec.fingerprint(encoded);
-    const bytes = this.#measure([key, encoded]);
+    const bytes = measureRecord(this.#codec, [key, encoded]);
     if (fingerprint !== null) this.#addToTotals(1, fingerprint, bytes);
     // Only a checkpoint marks items as new, and it changes each item once. Most new items never change again.
     if (!isNew) {
@@ -400,7 +400,7 @@ export class Table<V> {
   add(name: string, value: Json, batch: number): Put<V> {
     const key = itemKey(versionRange(this.#tableName, name), batch);
     const encoded = this.#codec.encode(key, [name, value]);
-    this.#addToTotals(1, this.#codec.fingerprint(encoded), this.#measure([key, encoded]));
+    this.#addToTotals(1, this.#codec.fingerprint(encoded), measureRecord(this.#codec, [key, encoded]));
     return [key, encoded];
   }
 
@@ -431,13 +431,9 @@ export class Table<V> {
     if (content === undefined) throw createCorruptionError(`${describeKey(key)} is corrupt`);
     const fingerprint = isRemoval(content) ? null : this.#codec.fingerprint(value);
     const olderVersions = versions.flatMap((record) =>
-      record ? [{ key: record[0], bytes: this.#measure(record) }] : [],
+      record ? [{ key: record[0], bytes: measureRecord(this.#codec, record) }] : [],
     );
-    return { key, fingerprint, bytes: this.#measure(latestRecord), olderVersions };
-  }
-
-  #measure([key, value]: readonly [key: Key, value: V]): number {
-    return key.length + this.#codec.sizeOf(value);
+    return { key, fingerprint, bytes: measureRecord(this.#codec, latestRecord), olderVersions };
   }
 
   #addToTotals(sign: 1 | -1, fingerprint: number, bytes: number): void {
@@ -445,6 +441,11 @@ export class Table<V> {
     this.#fingerprintSum = (this.#fingerprintSum + sign * fingerprint) >>> 0;
     this.#bytes += sign * bytes;
   }
+}
+
+/** The bytes that a record adds to the totals of its table. */
+export function measureRecord<V>(codec: Codec<V>, [key, value]: readonly [key: Key, value: V]): number {
+  return key.length + codec.sizeOf(value);
 }
 
 /** Whether the content of a record marks a removed item. */

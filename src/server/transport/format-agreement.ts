@@ -1,4 +1,4 @@
-import { type ClusterFormat, describeFormats } from '../../core/wire/format.ts';
+import { type ClusterFormat, FULL_STOP_ADVICE } from '../../core/wire/format.ts';
 import type { Handshake } from './handshake.ts';
 
 export type FormatAgreementDependencies = {
@@ -34,7 +34,7 @@ export class FormatAgreement {
   meet({ from, format: theirs, newestFormat }: Handshake): string | null {
     const { id, format } = this.#deps;
     if (theirs < format.supported.oldest)
-      return `${from} writes format ${theirs}, and ${id} reads ${describeFormats(format.supported)}: upgrade all nodes one release at a time ${GUIDE}`;
+      return `${from} writes format ${theirs}, and ${id} runs only beside format ${format.supported.oldest} or later: ${FULL_STOP_ADVICE}`;
     if (newestFormat < format.current) return describeOutdated(from, id, format.current);
     return this.adopt(from, theirs);
   }

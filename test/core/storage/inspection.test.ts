@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { inspect } from '../../../src/core/storage/inspection.ts';
 import { ChecksumCodec } from '../../../src/core/storage/records.ts';
-import { FORMAT } from '../../../src/core/wire/format.ts';
+import { FORMAT, PREVIOUS_FORMAT } from '../../../src/core/wire/format.ts';
 import { CrashEngine } from '../../support/crash-engine.ts';
 import { start, toChanges } from '../../support/disk-model.ts';
 
@@ -51,7 +51,7 @@ describe('an inspection', () => {
     const inspection = inspect(engine, new ChecksumCodec());
     expect(inspection).toMatchObject({
       superblock: {
-        format: FORMAT,
+        format: PREVIOUS_FORMAT,
         identity: { node: 'a', cluster: ['a', 'b', 'c'] },
         incarnation: 1000,
         term: 2,
@@ -152,7 +152,7 @@ describe('an inspection', () => {
       engine.records.set(key, codec.encode(key, { ...content, format }));
     }
     expect(inspect(engine, codec).corruption).toEqual([
-      `the directory was written by ${which} version of actorum (format ${format}; this version reads format ${FORMAT})`,
+      `the directory was written by ${which} version of actorum (format ${format}; this version reads formats 18 to ${FORMAT})`,
     ]);
   });
 });

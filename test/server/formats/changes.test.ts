@@ -1,11 +1,11 @@
 import { readFileSync } from 'node:fs';
 import { describe, expect, it } from 'vitest';
 import { decode } from '../../../src/core/wire/codec.ts';
-import { FORMAT, OLDEST_FORMAT } from '../../../src/core/wire/format.ts';
+import { FORMAT, PREVIOUS_FORMAT } from '../../../src/core/wire/format.ts';
 import { servedProtocol } from '../../../src/server/wire/served-shapes.ts';
 import { listComputedValues } from './computed-values.ts';
 import { listDeclaredFields } from './declared-types.ts';
-import { goldenPath, hashMigrations, listFormats, readManifest } from './golden.ts';
+import { goldenPath, hashMigrations, listVersions, readManifest } from './golden.ts';
 import { listShapes, recordMessages } from './messages.ts';
 
 const ADVICE = `format ${FORMAT} has changed. If it is released, raise FORMAT (decision 0080). Then: npm run fixtures`;
@@ -37,17 +37,12 @@ describe('the newest format has not changed', () => {
   });
 });
 
-it('the previous format is still supported', () => {
-  const firstReleased = 24;
-  expect(OLDEST_FORMAT).toBeLessThanOrEqual(Math.max(firstReleased, FORMAT - 1));
+it('runs beside the previous release', () => {
+  const releases = JSON.parse(readFileSync('test/server/formats/releases.json', 'utf8'));
+  expect(PREVIOUS_FORMAT).toBe(releases.at(-1).format);
 });
 
-describe.each(listFormats())('format %i', (format) => {
-  it('keeps its migrations', () => {
-    const { migrations } = readManifest(format);
-    expect(hashMigrations().slice(0, migrations.length), ADVICE).toEqual(migrations);
-  });
-
+describe.each(listVersions(PREVIOUS_FORMAT, FORMAT))('format %i', (format) => {
   it('has messages that a node accepts', () => {
     for (const line of readLines(format, 'messages.jsonl')) {
       const { src, body } = JSON.parse(line);

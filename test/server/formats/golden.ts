@@ -1,7 +1,6 @@
 import { createHash } from 'node:crypto';
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { FORMAT, OLDEST_FORMAT } from '../../../src/core/wire/format.ts';
 import { type NodeOptions, startNode } from '../../../src/server/index.ts';
 import { MIGRATION_TEXTS } from '../../../src/server/stores/postgres/migrations/index.ts';
 import { askPlainly } from '../plain-request.ts';
@@ -11,16 +10,18 @@ import { askPlainly } from '../plain-request.ts';
 export type Manifest = {
   /** The version of actorum that wrote the fixtures. */
   readonly release: string;
-  /** The SHA-256 of each SQL migration. */
+  /** The SHA-256 of the SQL that creates a schema. */
   readonly migrations: readonly string[];
 };
 
 export const IDEMPOTENT = { 'idempotency-key': 'first' };
 export const SCHEMA = 'golden';
 
-/** The formats that this release supports. Each has its fixtures. */
+/** The formats that have fixtures: that of each release, and the newest one. */
 export function listFormats(): number[] {
-  return listVersions(OLDEST_FORMAT, FORMAT);
+  return readdirSync('test/server/formats/golden')
+    .map(Number)
+    .sort((a, b) => a - b);
 }
 
 export function listVersions(oldest: number, newest: number): number[] {
@@ -42,16 +43,13 @@ export function readManifest(format: number): Manifest {
 
 const hash = (content: string | Buffer) => createHash('sha256').update(content).digest('hex');
 
-/** Comments and white space make no difference. */
+/** Comments and white space make no difference, nor do the words that only matter in an existing schema. */
 export function hashMigrations(): string[] {
-  return MIGRATION_TEXTS.map((sql) =>
-    hash(
-      sql
-        .replace(/^\s*--.*/gm, '')
-        .replace(/\s+/g, ' ')
-        .trim(),
-    ),
+  const sql = MIGRATION_TEXTS.join('\n').replace(
+    /^\s*--.*|^drop function if exists [^;]*;|(?<=^create) or replace/gm,
+    '',
   );
+  return [hash(sql.replace(/\s+/g, ' ').trim())];
 }
 
 /** The SHA-256 of each file of a data directory. `lock.mdb` holds no data, only the locks of LMDB. */

@@ -91,13 +91,15 @@ it("a lone node with a newer format does not raise the cluster's format beyond w
   expect(n1.format.current).toBe(5);
 });
 
-it("a node that has skipped a release logs that it cannot read the cluster's format", async () => {
+it('a node that has skipped a release logs that the whole cluster must stop', async () => {
   const n1 = await start('n1', 5, 5);
   const late = await start('late', 7, 6);
   n1.learn({ late: late.address });
   await eventually(() => {
     n1.send('late', '{}');
-    expect(late.warnings.join()).toContain('n1 writes format 5, and late reads formats 6 to 7');
+    expect(late.warnings.join()).toContain(
+      'n1 writes format 5, and late runs only beside format 6 or later: stop the whole cluster',
+    );
   });
   expect(late.messages).toEqual([]);
 });

@@ -3,16 +3,21 @@ import { context, createContextKey, ROOT_CONTEXT } from '@opentelemetry/api';
 import pg from 'pg';
 import { fromJson } from '../../../../machines/json.ts';
 import { monotonicMs, NamedTimers } from '../../../core/host/clock.ts';
-import { randomId } from '../../../core/host/entropy.ts';
 import type { Logger } from '../../../core/host/log.ts';
 import { hash } from '../../../core/util/hash.ts';
 import { UsageError } from '../../../core/util/usage.ts';
-import { ClusterFormat, describeWriter, isSupported } from '../../../core/wire/format.ts';
+import {
+  ClusterFormat,
+  canOpen,
+  describeWriter,
+  FULL_STOP_ADVICE,
+  PREVIOUS_FORMAT,
+} from '../../../core/wire/format.ts';
 import { isAway, type Use } from './host.ts';
+import { fenceOutdatedWorkers, type Installed, migrate, needsMigration, readInstalled } from './migrate.ts';
 import type { PostgresPool } from './pool.ts';
 import { Primary } from './primary.ts';
 import { queryReadCommitted } from './read-committed.ts';
-import { MIGRATIONS } from './schema.ts';
 import { parseUrl } from './url.ts';
 
 class StatementTimeout extends Error {
@@ -51,7 +56,7 @@ export function isCorruption(error: unknown): error is DatabaseFailure {
   return error instanceof DatabaseFailure && error.code === 'XX001';
 }
 
-/** Thrown by `Database.prepare` if the server is unreachable or still starting, so that a retry may succeed. */
+/** Thrown by `Database.prepare` if a retry may succeed: the server is unreachable, or outdated workers still run. */
 export class DatabaseAway extends UsageError {}
 
 /**
@@ -205,12 +210,12 @@ export class Database {
    * concurrently.
    * @returns the cluster name, and the shared secret that workers use to authenticate each other
    * @throws UsageError if the database is unusable; the error includes advice on how to fix it
-   * @throws DatabaseAway if the server is unreachable, which may be temporary
+   * @throws DatabaseAway if the problem may be temporary
    */
   async prepare(): Promise<{ readonly cluster: string; readonly secret: string }> {
     try {
       await this.#checkServer();
-      if ((await this.#countMigrations(this.read)) < MIGRATIONS.length)
+      if (needsMigration(await this.#readInstalled(this.read)))
         await this.transaction('read committed', READ_MS, (query) => this.#migrate(query));
       await this.#checkRights();
       const [names] = await this.read<{ cluster: string; secret: string }>(
@@ -242,7 +247,7 @@ export class Database {
     // so new workers could not connect to this worker.
     if (cluster !== this.#cluster)
       return this.#refusal(`its schema ${this.#options.schema} was created again`, 'restart this worker');
-    if (!isSupported(version)) {
+    if (!canOpen(version)) {
       const problem = `its schema ${this.#options.schema} was written by ${describeWriter(version)}`;
       return this.#refusal(problem, 'run that version (docs/upgrades.md)');
     }
@@ -365,38 +370,28 @@ export class Database {
     if (fsync === 'off') warn(`${this.title} has fsync=off, so a power failure can corrupt it; turn it on`);
   }
 
-  /**
-   * Returns the number of applied migrations. During a rolling upgrade, this program may not know the last ones.
-   * @throws UsageError if this program does not support the format of the store
-   */
-  async #countMigrations(query: Query): Promise<number> {
-    const tables = await query("select from pg_tables where schemaname = $1 and tablename = 'store'", [
-      this.#options.schema,
-    ]);
-    if (tables.length === 0) return 0;
-    const [store] = await query<{ version: number; migrations: number }>('select * from $schema.store');
-    if (store === undefined) return 0;
-    const fault = this.adoptFormat(store.version);
+  /** @throws UsageError if this program cannot open the format of the store */
+  async #readInstalled(query: Query): Promise<Installed | null> {
+    const installed = await readInstalled(query, this.#options.schema);
+    const fault = installed && this.adoptFormat(installed.version);
     if (fault !== null) throw fault;
-    return store.migrations;
+    return installed;
   }
 
   async #migrate(query: Query): Promise<void> {
     const { schema, log } = this.#options;
     await query('select pg_advisory_xact_lock($1)', [hash(0, `actorum ${schema}`)]);
-    const applied = await this.#countMigrations(query);
-    if (applied >= MIGRATIONS.length) return;
-    // Avoid CREATE SCHEMA IF NOT EXISTS, which requires the CREATE privilege even when the schema already exists.
-    const schemas = await query('select from pg_namespace where nspname = $1', [schema]);
-    if (schemas.length === 0) await query('create schema $schema');
-    for (const migration of MIGRATIONS.slice(applied))
-      await query(`set local search_path = $schema; ${migration}`);
-    await query(
-      `insert into $schema.store (version, migrations, cluster, secret) values ($1, $2, $3, $4)
-       on conflict (is_one) do update set migrations = excluded.migrations`,
-      [this.format.current, MIGRATIONS.length, randomId(), [1, 2, 3, 4].map(randomId).join('')],
-    );
-    log.info(`brought the schema ${schema} of ${this.title} up to migration ${MIGRATIONS.length}`);
+    const installed = await this.#readInstalled(query);
+    if (!needsMigration(installed)) return;
+    const outdated =
+      installed && installed.version < PREVIOUS_FORMAT ? await fenceOutdatedWorkers(query) : [];
+    if (outdated.length > 0)
+      throw new DatabaseAway(
+        `the schema ${schema} is in use by ${outdated.join(', ')} in format ${installed?.version}, and this worker runs only beside format ${PREVIOUS_FORMAT} or later`,
+        FULL_STOP_ADVICE,
+      );
+    await migrate(query, schema, installed);
+    log.info(`${installed === null ? 'created' : 'migrated'} the schema ${schema} of ${this.title}`);
   }
 
   async #checkRights(): Promise<void> {

@@ -15,13 +15,13 @@ const SETTINGS = `set search_path = $schema, pg_temp set lock_timeout = '2s'
   set plan_cache_mode = force_generic_plan set enable_seqscan = off set enable_bitmapscan = off
   set enable_hashjoin = off set enable_mergejoin = off set jit = off`;
 
-/**
- * The SQL of each migration, in order. In the files, `$settings` stands for `SETTINGS`. There and in all other SQL,
- * `$schema` stands for the schema name. Workers of the previous release keep running after a migration (decision 0080).
- */
-export const MIGRATIONS: readonly string[] = MIGRATION_TEXTS.map((sql) =>
-  sql.replaceAll('$settings', SETTINGS),
-);
+/** In the SQL files, `$settings` stands for `SETTINGS`. There and in all other SQL, `$schema` stands for the schema name. */
+const TEXTS = MIGRATION_TEXTS.map((sql) => sql.replaceAll('$settings', SETTINGS));
+
+/** The SQL of each change of the tables, in order. Workers of the previous release keep running after it (decision 0080). */
+export const MIGRATIONS: readonly string[] = TEXTS.slice(0, -1);
+/** The SQL that creates or replaces all functions and views. */
+export const FUNCTIONS: string = TEXTS.at(-1)!;
 
 /**
  * The result size limit for SQL functions that return large rows. Such a function stops after this many bytes, so that

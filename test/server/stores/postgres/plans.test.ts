@@ -1,6 +1,6 @@
 import pg from 'pg';
 import { expect, it, onTestFinished } from 'vitest';
-import { MIGRATIONS } from '../../../../src/server/stores/postgres/schema.ts';
+import { FUNCTIONS, MIGRATIONS } from '../../../../src/server/stores/postgres/schema.ts';
 import { hasPostgres, newSchema } from '../../../support/postgres.ts';
 
 /**
@@ -50,7 +50,7 @@ it.skipIf(!hasPostgres).each([0, 3])(
     await client.connect();
     onTestFinished(() => client.end());
     await client.query(`create schema ${storeSchema}; set search_path = ${storeSchema};
-    ${MIGRATIONS.join().replaceAll('$schema', storeSchema)}; insert into store values (true, 1, '', ''); ${fill(-rows, -1)}`);
+    ${[...MIGRATIONS, FUNCTIONS].join('').replaceAll('$schema', storeSchema)}; insert into store values (true, 1, '', ''); ${fill(-rows, -1)}`);
     await client.query('vacuum analyze actor_rows, long_texts, steps, index_entries, requests, outbox');
     // Autovacuum cannot see the rows of an open transaction.
     await client.query('begin');

@@ -353,7 +353,7 @@ function stepDatabase(database: Database, event: Event, rules: Rules): readonly 
   ];
 }
 
-/** The functions of src/server/stores/postgres/migrations/0001-initial.sql. */
+/** The functions of src/server/stores/postgres/migrations/functions.sql. */
 function execute(
   database: Database,
   statement: Statement,

@@ -3,8 +3,9 @@ import { readdirSync, readFileSync } from 'node:fs';
 const FOLDER = new URL('.', import.meta.url);
 
 /**
- * The texts of the numbered files in this folder, in order. Never edit a file once it is released. The build replaces
- * this module with the texts themselves, so the package reads no SQL from disk.
+ * The texts of the SQL files in this folder, in order: the numbered steps, which change tables, and then functions.sql.
+ * Never edit a step once it is released. The build replaces this module with the texts themselves, so the package reads
+ * no SQL from disk.
  */
 export const MIGRATION_TEXTS: readonly string[] = readdirSync(FOLDER)
   .filter((name) => name.endsWith('.sql'))
