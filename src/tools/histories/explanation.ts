@@ -2,11 +2,12 @@ import type { Json } from './history.ts';
 import { canonicalJson, show } from './json.ts';
 import { clientOf, describeFailedWrite, type RecordedOperation } from './operations.ts';
 import { INITIAL_PROCESS, isEnabled, NEED, type RegisterStep } from './register.ts';
+import { findLongestOrder } from './search.ts';
 import { shrink } from './shrink.ts';
 
 /** Why a register's history is not linearizable. */
 export type Violation = {
-  /** The candidates for the next operation, none of which can take effect. */
+  /** The operations that may follow the longest order, none of which can take effect. Empty if that order is unknown. */
   readonly stuck: readonly RecordedOperation[];
   /** The smallest set of contradictory operations found. The other operations do not matter. */
   readonly core: readonly RecordedOperation[];
@@ -21,22 +22,21 @@ export type Violation = {
 const SHOWN_EFFECTS = 8;
 const SHOWN_STUCK = 12;
 const SHOWN_CORE = 30;
+/** The limit for the configurations in the search for the longest order. */
+const MAX_STATES = { base: 10_000, perStep: 10 };
 
 /**
  * Explains an illegal history of one register, after porcupine's partial linearizations.
  *
- * @param found the longest partial linearization that the search found
  * @param failed the writes and compare-and-sets that got a definite error, and so are no steps
  */
 export function explainViolation(
   key: Json,
   steps: readonly RegisterStep[],
-  found: readonly RegisterStep[],
   failed: readonly RecordedOperation[],
 ): Violation {
-  const order = extended(found, steps);
-  const state = stateAfter(order);
-  const stuck = nextOnes(steps, new Set(order));
+  const order = findLongestOrder(steps, MAX_STATES.base + MAX_STATES.perStep * steps.length);
+  const stuck = order === null ? [] : nextOnes(steps, new Set(order));
   const smallest = shrink(steps);
   const refused = findRefusedWriter(smallest, steps);
   const core =
@@ -44,22 +44,13 @@ export function explainViolation(
   const failedWriter = findFailedWriter(core, failed);
   const sentence =
     refused === undefined ? sentenceOf(key, core, failedWriter) : explainRefusedValue(key, smallest[0]!);
-  const required = (some: readonly RegisterStep[]) =>
-    some.filter((step) => Number.isFinite(step.returnedAt)).length;
   const text = [
     `Key ${show(key)} is not linearizable${sentence === null ? '' : `. ${sentence}`}.`,
     '',
     `The smallest contradiction found, ${core.length} of ${steps.length} operations, in the order of their invocations:`,
     ...describeCore(core),
-    '',
-    `The longest possible order covers ${required(order)} of the ${required(steps)} operations that took place.${order.length > 0 ? ' It ends with:' : ''}`,
-    ...describeOrder(order),
-    '',
-    `The register then ${state === undefined ? 'does not exist' : `holds ${state}`}. One of these operations must come next, and none can:`,
-    ...abridge(
-      stuck.map((step) => `  ${describeOperation(step.operation)}: ${obstacle(step, state)}`),
-      SHOWN_STUCK,
-    ),
+    // A shorter order may end before a correct operation.
+    ...(order === null ? [] : describeDeadEnd(steps, order, stuck)),
   ].join('\n');
   return {
     stuck: stuck.map((step) => step.operation),
@@ -161,19 +152,26 @@ function explainRefusedValue(key: Json, { needed, operation }: RegisterStep): st
   return `${node} found ${needed} at key ${show(key)}, although the cas that would have written it was refused`;
 }
 
-/**
- * Adds operations while one is possible. The search gives up an order as soon as it cannot succeed, often before the
- * operation that explains the problem.
- */
-function extended(found: readonly RegisterStep[], steps: readonly RegisterStep[]): readonly RegisterStep[] {
-  const order = [...found];
-  for (;;) {
-    const state = stateAfter(order);
-    const fitting = nextOnes(steps, new Set(order)).filter((step) => isEnabled(step, state));
-    const next = fitting.find((step) => step.written === undefined) ?? fitting[0];
-    if (next === undefined) return order;
-    order.push(next);
-  }
+/** The end of the longest order, and why no operation can follow it. */
+function describeDeadEnd(
+  steps: readonly RegisterStep[],
+  order: readonly RegisterStep[],
+  stuck: readonly RegisterStep[],
+): string[] {
+  const state = stateAfter(order);
+  const required = (some: readonly RegisterStep[]) =>
+    some.filter((step) => Number.isFinite(step.returnedAt)).length;
+  return [
+    '',
+    `The longest possible order covers ${required(order)} of the ${required(steps)} operations that took place.${order.length > 0 ? ' It ends with:' : ''}`,
+    ...describeOrder(order),
+    '',
+    `The register then ${state === undefined ? 'does not exist' : `holds ${state}`}. One of these operations must come next, and none can:`,
+    ...abridge(
+      stuck.map((step) => `  ${describeOperation(step.operation)}: ${obstacle(step, state)}`),
+      SHOWN_STUCK,
+    ),
+  ];
 }
 
 function stateAfter(order: readonly RegisterStep[]): string | undefined {

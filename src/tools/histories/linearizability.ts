@@ -175,14 +175,14 @@ function assertLinearization(steps: readonly RegisterStep[], order: readonly Reg
 }
 
 function toKeyResult({ key, steps, failed, result, states }: Register): KeyResult {
-  const { verdict, stopped, order } = result!;
+  const { verdict, stopped } = result!;
   const counts = { key, verdict, operations: steps.length, states };
   if (verdict === 'ok') return { ...counts, reason: 'a linearization was found' };
   if (verdict === 'illegal') {
     return {
       ...counts,
       reason: 'no linearization exists',
-      violation: explainViolation(key, steps, order, failed),
+      violation: explainViolation(key, steps, failed),
     };
   }
   const reason =

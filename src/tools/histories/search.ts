@@ -7,8 +7,6 @@ export type SearchLimits = {
   readonly maxStates: number;
   /** Called from time to time; true ends the search. */
   readonly cancelled?: (() => boolean) | undefined;
-  /** Allows the search to leave `order` empty when that is faster. */
-  readonly verdictOnly?: boolean;
 };
 
 export type SearchResult = {
@@ -16,13 +14,11 @@ export type SearchResult = {
   /** Why the verdict is unknown. */
   readonly stopped?: 'budget' | 'cancelled';
   readonly states: number;
-  /** ok: a linearization. Otherwise the longest partial one that was found. */
+  /** A linearization if the verdict is ok. */
   readonly order: readonly RegisterStep[];
 };
 
 const STATES_BETWEEN_CANCEL_CHECKS = 1024;
-/** A history that is known to be illegal is only searched for a long partial order, for the explanation. */
-const IMPOSSIBLE_MAX_STATES = 2000;
 
 /**
  * Searches for a linearization of the steps of one register. It is a depth-first search over the orders that respect
@@ -40,15 +36,25 @@ const IMPOSSIBLE_MAX_STATES = 2000;
  * combined. Besides, no step may make another one impossible (`#losesDemand`).
  */
 export function search(steps: readonly RegisterStep[], limits: SearchLimits): SearchResult {
-  const search = new Search(steps);
-  if (!search.hasImpossibleStep) return search.run(limits);
-  if (limits.verdictOnly === true) return { verdict: 'illegal', states: 0, order: [] };
-  const { states, order } = search.run({
-    ...limits,
-    maxStates: Math.min(limits.maxStates, IMPOSSIBLE_MAX_STATES),
-  });
-  return { verdict: 'illegal', states, order };
+  const search = new Search(steps, 'linearization');
+  return search.hasImpossibleStep ? { verdict: 'illegal', states: 0, order: [] } : search.run(limits);
 }
+
+/**
+ * The partial linearization with the most required steps. Among equally long ones, it has all steps up to the latest
+ * return. The rules of `search` keep that length, but here a step may make another one impossible.
+ * @returns null if the search needs more than `maxStates` configurations
+ */
+export function findLongestOrder(
+  steps: readonly RegisterStep[],
+  maxStates: number,
+): readonly RegisterStep[] | null {
+  const { verdict, order } = new Search(steps, 'longest order').run({ maxStates });
+  if (verdict === 'unknown') return null;
+  return order.slice(0, order.findLastIndex(({ returnedAt }) => Number.isFinite(returnedAt)) + 1);
+}
+
+type Goal = 'linearization' | 'longest order';
 
 /** A step, and its place in the list of the remaining required steps. */
 type Node = {
@@ -100,10 +106,11 @@ class Search {
   #state: string | undefined;
   /** The number of remaining required steps. */
   #left: number;
-  #best: readonly RegisterStep[] = [];
-  #bestLeft = Number.POSITIVE_INFINITY;
+  readonly #goal: Goal;
+  #longest = { order: [] as readonly RegisterStep[], left: Number.POSITIVE_INFINITY, firstReturn: 0 };
 
-  constructor(steps: readonly RegisterStep[]) {
+  constructor(steps: readonly RegisterStep[], goal: Goal) {
+    this.#goal = goal;
     const end = { calledAt: Number.POSITIVE_INFINITY, returnedAt: Number.POSITIVE_INFINITY } as RegisterStep;
     const ring = { step: end, number: -1, isPlaced: false } as Node;
     ring.previous = ring;
@@ -139,20 +146,19 @@ class Search {
       if (this.#left === 0) return { verdict: 'ok', states: seen.size, order: this.#order };
       const configuration = this.#serialize(open);
       const moves = seen.has(configuration) ? [] : this.#movesFrom(open);
-      if (moves.length === 0) this.#remember();
+      if (moves.length === 0 && this.#goal === 'longest order') this.#remember(open);
       if (!seen.has(configuration)) {
         seen.add(configuration);
         const isOver = seen.size > maxStates;
         if (isOver || (seen.size % STATES_BETWEEN_CANCEL_CHECKS === 0 && cancelled?.() === true)) {
-          this.#remember();
           const stopped = isOver ? 'budget' : 'cancelled';
-          return { verdict: 'unknown', stopped, states: seen.size, order: this.#best };
+          return { verdict: 'unknown', stopped, states: seen.size, order: [] };
         }
       }
       choices.push({ length: this.#placed.length, moves });
       while (choices.at(-1)?.moves.length === 0) choices.pop();
       const choice = choices.at(-1);
-      if (choice === undefined) return { verdict: 'illegal', states: seen.size, order: this.#best };
+      if (choice === undefined) return { verdict: 'illegal', states: seen.size, order: this.#longest.order };
       this.#takeBackTo(choice.length);
       this.#place(choice.moves.pop()!);
     }
@@ -221,7 +227,7 @@ class Search {
 
   /** The optional steps that can be placed now, and whose value a possible next step can observe. */
   #optionalAmong(open: readonly Node[]): readonly Node[] {
-    const firstReturn = Math.min(...open.map(({ step }) => step.returnedAt));
+    const firstReturn = findFirstReturn(open);
     const left = this.#optional.filter(({ isPlaced, step }) => !isPlaced && step.calledAt < firstReturn);
     if (left.length === 0) return left;
     const next = [...open, ...left];
@@ -243,7 +249,7 @@ class Search {
    */
   #losesDemand(node: Node): boolean {
     const { written } = node.step;
-    if (written === this.#state) return false;
+    if (written === this.#state || this.#goal === 'longest order') return false;
     const isLost = (value: string | undefined) =>
       this.#demands.hasLeft(value, node) && !this.#writers.hasLeft(value);
     return isLost(this.#state) || (this.#state === undefined && written !== 'null' && isLost('null'));
@@ -275,11 +281,15 @@ class Search {
     return this.#placed.map(({ node }) => node.step);
   }
 
-  #remember(): void {
-    if (this.#left >= this.#bestLeft) return;
-    this.#bestLeft = this.#left;
-    this.#best = this.#order;
+  #remember(open: readonly Node[]): void {
+    const [left, firstReturn] = [this.#left, findFirstReturn(open)];
+    if ((this.#longest.left - left || firstReturn - this.#longest.firstReturn) > 0)
+      this.#longest = { order: this.#order, left, firstReturn };
   }
+}
+
+function findFirstReturn(nodes: readonly Node[]): number {
+  return Math.min(...nodes.map(({ step }) => step.returnedAt));
 }
 
 /** Puts a node between its neighbours, as it was before. */

@@ -41,7 +41,7 @@ type Configuration<State> = {
   readonly unknown: bigint;
   readonly state: State;
   readonly last: { readonly operation: RecordedOperation; readonly before: Configuration<State> } | null;
-  /** The number of required operations, less the costs of the unknown ones since it last was the longest. */
+  /** The number of required operations, less the costs of the unknown ones since it last was the furthest. */
   readonly score: number;
 };
 
@@ -119,8 +119,10 @@ export function canEndIn<State>(
 class Search<State> {
   /** The operations with a result, in the order of their completions. */
   readonly required: readonly RecordedOperation[];
-  /** The configuration with the most required operations so far. */
+  /** The configuration with the most required operations so far; among equal ones, the furthest. */
   longest: Configuration<State>;
+  /** The configuration with the highest position so far; among equal ones, the longest. */
+  #furthest: Configuration<State>;
   readonly #unknown: readonly RecordedOperation[];
   /** For each unknown operation, the indexes of all that can replace it, including its own. */
   #equals: readonly (readonly number[])[];
@@ -153,7 +155,8 @@ class Search<State> {
         this.#concurrent[at]!.push(position);
     }
     this.#equals = groupEquals(this.#unknown, () => null);
-    this.longest = this.#start();
+    this.#furthest = this.#start();
+    this.longest = this.#furthest;
   }
 
   #start(): Configuration<State> {
@@ -191,11 +194,14 @@ class Search<State> {
       const ahead = [...before.ahead, candidate].sort((a, b) => a - b);
       let { position } = before;
       for (; ahead[0] === position; position += 1) ahead.shift();
-      const isLongest = (position - this.longest.position || ahead.length - this.longest.ahead.length) > 0;
+      const isFurthest =
+        (position - this.#furthest.position || ahead.length - this.#furthest.ahead.length) > 0;
       // Unknown operations that have led further than any other choice no longer count against it.
-      const score = isLongest ? position + ahead.length : before.score + 1;
+      const score = isFurthest ? position + ahead.length : before.score + 1;
       const after = { ...before, position, ahead, state: step.state, last: { operation, before }, score };
-      if (isLongest) this.longest = after;
+      if (isFurthest) this.#furthest = after;
+      if ((lengthOf(after) - lengthOf(this.longest) || position - this.longest.position) > 0)
+        this.longest = after;
       this.#schedule(after, null, score);
     }
   }
@@ -232,7 +238,8 @@ class Search<State> {
     this.#equals = groupEquals(this.#unknown, clientOf);
     this.#seen.clear();
     while (this.#queue.length > 0) this.#queue.pop();
-    this.longest = this.#start();
+    this.#furthest = this.#start();
+    this.longest = this.#furthest;
   }
 
   /**
@@ -288,6 +295,11 @@ function groupEquals(
   });
 }
 
+/** The number of required operations that are placed. */
+function lengthOf({ position, ahead }: Configuration<unknown>): number {
+  return position + ahead.length;
+}
+
 function completedAt({ completion }: RecordedOperation): number {
   return completion!.index;
 }
@@ -323,11 +335,10 @@ function explain<State>(search: Search<State>, model: SequentialModel<State>): C
   const title = `The ${call}, but ${state && `with ${state} `}${remark}`;
   const toLine = (one: (typeof placed)[number]) =>
     `  ${describeCall(one.operation)}  (${originOf(one.operation)}): ${one.remark}`;
-  const covered = longest.position + longest.ahead.length;
   const text = [
     `${title}.`,
     '',
-    `The longest possible order covers ${covered} of the ${required.length} operations that took place.${placed.length > 0 ? ' It ends with:' : ''}`,
+    `The longest possible order covers ${lengthOf(longest)} of the ${required.length} operations that took place.${placed.length > 0 ? ' It ends with:' : ''}`,
     ...placed.map(toLine),
     '',
     'One of these operations must come next, and none can:',

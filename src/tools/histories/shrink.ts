@@ -48,7 +48,7 @@ class Checker {
 
   isIllegal(steps: readonly RegisterStep[]): boolean {
     if (this.#work > MAX_WORK) return false;
-    const { verdict, states } = search(steps, { maxStates: MAX_STATES_PER_TRY, verdictOnly: true });
+    const { verdict, states } = search(steps, { maxStates: MAX_STATES_PER_TRY });
     this.#work += steps.length + states;
     return verdict === 'illegal';
   }

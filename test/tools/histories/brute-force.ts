@@ -10,6 +10,32 @@ const IMPOSSIBLE = Symbol('impossible');
  * of the operations, so it works only for a few of them. It shares no code with the checker.
  */
 export function isLinearizableByTrial(events: readonly HistoryEvent[]): boolean {
+  return anyOrder(listOperations(events), undefined);
+}
+
+/** The end of an order: how many completed operations it has, and the invocations of those that may come next. */
+export type OrderEnd = { covered: number; next: number[]; firstCompletion: number };
+
+/** All orders of some operations that respect real time and fit the results. The empty one is among them. */
+export function listOrdersByTrial(events: readonly HistoryEvent[]): OrderEnd[] {
+  const ends: OrderEnd[] = [];
+  const visit = (left: readonly Operation[], register: Register, covered: number): void => {
+    const required = left.filter((operation) => !isOptional(operation));
+    const firstCompletion = Math.min(...required.map(({ end }) => end!.index));
+    const next = left.filter(({ begin }) => begin.index < firstCompletion);
+    const indexes = next.filter((operation) => !isOptional(operation)).map(({ begin }) => begin.index);
+    ends.push({ covered, next: indexes, firstCompletion });
+    for (const operation of next) {
+      const after = apply(operation, register);
+      const others = left.filter((other) => other !== operation);
+      if (after !== IMPOSSIBLE) visit(others, after, covered + (isOptional(operation) ? 0 : 1));
+    }
+  };
+  visit(listOperations(events), undefined, 0);
+  return ends;
+}
+
+function listOperations(events: readonly HistoryEvent[]): Operation[] {
   const operations: Operation[] = [];
   for (const event of events) {
     if (event.type === 'invoke') operations.push({ begin: event, end: undefined });
@@ -20,7 +46,7 @@ export function isLinearizableByTrial(events: readonly HistoryEvent[]): boolean 
       if (open !== undefined) open.end = event;
     }
   }
-  return anyOrder(operations.filter(mattersAtAll), undefined);
+  return operations.filter(mattersAtAll);
 }
 
 function mattersAtAll({ begin, end }: Operation): boolean {

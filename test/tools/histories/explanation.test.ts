@@ -91,3 +91,29 @@ test('a large violation is reduced to a few operations, and its text stays short
   expect(violation.core.map(({ completion }) => completion?.index)).toContain(late?.index);
   expect(violation.text.split('\n').length).toBeLessThan(60);
 });
+
+test('a correct cas that overlaps a write is not blamed for a later stale read', () => {
+  const { events } = new Recorder()
+    .whole(0, 'write', 'x', 'ok', { value: 1 })
+    .whole(0, 'write', 'x', 'ok', { value: 2 })
+    .begin(1, 'write', 'x', { value: 3 })
+    .whole(0, 'cas', 'x', 'ok', { value: [2, 4] })
+    .end(1, 'ok')
+    .whole(1, 'read', 'x', 'ok', { value: 1 });
+  const { text, stuck } = violationOf(events);
+  expect(text).toContain('The longest possible order covers 4 of the 5 operations');
+  expect(stuck.map(({ f }) => f)).toEqual(['read']);
+});
+
+test('if there are too many orders to find the longest, the explanation shows only the contradiction', () => {
+  const recorder = new Recorder();
+  const processes = Array.from({ length: 20 }, (_, process) => process);
+  for (const process of processes) recorder.begin(process, 'write', 'x', { value: process });
+  for (const process of processes) recorder.end(process, 'ok');
+  recorder.whole(0, 'read', 'x', 'ok', { value: 'nowhere' });
+  for (const value of processes) recorder.whole(0, 'read', 'x', 'ok', { value });
+  const { text, stuck, title } = violationOf(recorder.events);
+  expect(title).toContain('found "nowhere" at key "x", which no client had written');
+  expect(text).not.toContain('longest');
+  expect(stuck).toEqual([]);
+});

@@ -7,7 +7,7 @@ import {
   PRECONDITION_FAILED,
 } from '../../../src/tools/histories/index.ts';
 import { MORE, SOAK } from '../../support/more.ts';
-import { isLinearizableByTrial } from './brute-force.ts';
+import { isLinearizableByTrial, listOrdersByTrial } from './brute-force.ts';
 import { randomFrom, simulateRegisters } from './simulated-registers.ts';
 
 /** A fixed seed gives the same runs each time. On a failure, fast-check prints the seed and the path. */
@@ -111,6 +111,27 @@ test('the smallest contradiction is still a contradiction without the other oper
   });
   fc.assert(property, { seed: SEED, numRuns: 1000 * MORE });
   expect(illegal).toBeGreaterThan(165);
+});
+
+test('an explanation shows a longest order, and blames only the operations that cannot follow it', () => {
+  let illegal = 0;
+  const property = fc.property(small, fc.integer(), (options, mutation) => {
+    const events = withOwnProcesses(mutate(simulateRegisters({ ...options, keys: ['x'] }), mutation));
+    const violation = checkLinearizability(events).keys[0]?.violation;
+    if (violation === undefined) return;
+    illegal += 1;
+    const orders = listOrdersByTrial(events).sort(
+      (a, b) => b.covered - a.covered || b.firstCompletion - a.firstCompletion,
+    );
+    const { covered, firstCompletion } = orders[0]!;
+    expect(violation.text).toContain(`The longest possible order covers ${covered} of`);
+    const best = orders.filter((one) => one.covered === covered && one.firstCompletion === firstCompletion);
+    expect(best.map(({ next }) => next)).toContainEqual(
+      violation.stuck.map(({ invocation }) => invocation.index),
+    );
+  });
+  fc.assert(property, { seed: SEED, numRuns: 3000 * MORE });
+  expect(illegal).toBeGreaterThan(500);
 });
 
 test('a large history of atomic registers has the verdict "ok"', () => {

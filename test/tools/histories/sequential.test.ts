@@ -90,22 +90,25 @@ function generate(seed: number, shape: Shape, model = QUEUE): HistoryEvent[] {
   return events;
 }
 
-/** Tries every order, without remembering or skipping anything. */
-function isLinearizable(
+/** The most operations with a result that an order can have. Tries every order, without remembering or skipping anything. */
+function countLongest(
   left: readonly RecordedOperation[],
   model: SequentialModel<string>,
   state = model.initial,
-): boolean {
+): number {
   const required = left.filter(({ outcome }) => outcome === 'ok');
-  if (required.length === 0) return true;
-  return left.some((operation) => {
-    if (required.some(({ completion }) => completion!.index < operation.invocation.index)) return false;
+  let longest = 0;
+  for (const operation of left) {
+    if (longest === required.length) break;
+    if (required.some(({ completion }) => completion!.index < operation.invocation.index)) continue;
     const step = operation.outcome === 'fail' ? null : model.apply(state, operation.invocation);
-    if (step === null) return false;
-    const fits = JSON.stringify(step.result) === JSON.stringify(operation.completion?.value);
+    if (step === null) continue;
+    const isRequired = operation.outcome === 'ok';
+    if (isRequired && JSON.stringify(step.result) !== JSON.stringify(operation.completion?.value)) continue;
     const others = left.filter((other) => other !== operation);
-    return (fits || operation.outcome === 'info') && isLinearizable(others, model, step.state);
-  });
+    longest = Math.max(longest, Number(isRequired) + countLongest(others, model, step.state));
+  }
+  return longest;
 }
 
 it.each([
@@ -126,10 +129,13 @@ it.each([
         },
         model,
       );
-      const { verdict, operations: count } = checkSequential(events, model);
-      verdicts[verdict] += 1;
-      if (count > 0)
-        expect(verdict).toBe(isLinearizable(operations(events, false), model) ? 'ok' : 'illegal');
+      const result = checkSequential(events, model);
+      verdicts[result.verdict] += 1;
+      if (result.operations === 0) return;
+      const longest = countLongest(operations(events, false), model);
+      expect(result.verdict).toBe(longest === result.operations ? 'ok' : 'illegal');
+      if (result.verdict === 'illegal')
+        expect(result.contradiction.text).toContain(`The longest possible order covers ${longest} of`);
     }),
     { numRuns: 1000 * MORE },
   );
@@ -181,6 +187,35 @@ it('names the operation that no order allows, and what the model replies', () =>
         'The pop of client c1 returned pop_ok {"item":2}, but with the state [1] the model replies pop_ok {"item":1}',
       culprits: [{ f: 'pop' }],
     },
+  });
+});
+
+it('shows the longest order, also if a shorter one has the operation that completed first', () => {
+  const calls = [
+    ['push', { item: 1 }, { type: 'push_ok' }],
+    ['take', {}, { type: 'pop_ok', item: 1 }],
+    ['claim', {}, { type: 'pop_ok', item: 1 }],
+    ['confirm', {}, { type: 'confirm_ok' }],
+  ] as const;
+  const [invocations, completions] = [0, 1].map((half) =>
+    inSequence(...calls).filter((_, at) => at % 2 === half),
+  );
+  const events = [...invocations!, ...completions!].map((event, index) => ({
+    ...event,
+    index,
+    timeMs: index,
+    process: index % 4,
+  }));
+  const model: SequentialModel<string> = {
+    ...QUEUE,
+    apply(state, invocation) {
+      if (invocation.f === 'claim') return state === '[1]' ? { state: '[2]', result: calls[2][2] } : null;
+      if (invocation.f === 'confirm') return state === '[2]' ? { state, result: calls[3][2] } : null;
+      return QUEUE.apply(state, invocation);
+    },
+  };
+  expect(checkSequential(events, model)).toMatchObject({
+    contradiction: { text: expect.stringContaining('covers 3 of the 4'), culprits: [{ f: 'take' }] },
   });
 });
 

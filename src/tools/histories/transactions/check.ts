@@ -62,10 +62,10 @@ export function checkTransactions(
     const title = `The reply to ${show(operation.invocation.value)} has other operations`;
     flag('changed-transaction', title, (text) => contradiction(text, [], [operation, label]));
   });
-  const report: ReportAnomaly = (type, title, others, culprit) =>
+  const report: ReportAnomaly = (type, title, others, culprit, elements) =>
     flag(type, title, (text) => {
-      const shown = others.filter((one) => one !== culprit).map((one) => table.evidenceOf(one));
-      return contradiction(text, shown, table.evidenceOf(culprit));
+      const shown = others.filter((one) => one !== culprit).map((one) => table.evidenceOf(one, elements));
+      return contradiction(text, shown, table.evidenceOf(culprit, elements));
     });
   const ordersOf = (some: readonly ConsistencyRules[]) => [
     ...new Set(some.flatMap((model) => model.order ?? [])),

@@ -120,8 +120,11 @@ export class TransactionTable {
     return uses;
   }
 
-  /** Rebuilds the events of a transaction, with the fields that texts and pictures show. */
-  evidenceOf(id: TransactionId): Evidence {
+  /**
+   * Rebuilds the events of a transaction, with the fields that texts and pictures show.
+   * @param elements those that its label must show
+   */
+  evidenceOf(id: TransactionId, elements?: readonly Json[]): Evidence {
     const steps: MicroOperation[] = [];
     for (let step = this.#firstStep.get(id); step < this.stepCount && this.#by.get(step) === id; step += 1) {
       const value = this.#values.decode(this.#value.get(step));
@@ -147,7 +150,7 @@ export class TransactionTable {
       invocation: event('invoke', 0, requested),
       completion: state === 'open' ? undefined : event(state === 'changed' ? 'ok' : state, 2, steps),
     });
-    return [operation, labelOf(steps, this.hasReads(id))];
+    return [operation, labelOf(steps, this.hasReads(id), elements)];
   }
 
   #stateOf(id: TransactionId): State {

@@ -42,12 +42,16 @@ export type Inference = {
   readonly after: TransactionId;
 };
 
-/** Reports an anomaly that is not a cycle. */
+/**
+ * Reports an anomaly that is not a cycle.
+ * @param elements those that the lists of these transactions must show
+ */
 export type ReportAnomaly = (
   type: string,
   title: string,
   others: readonly TransactionId[],
   culprit: TransactionId,
+  elements?: readonly Json[],
 ) => void;
 
 /** Whether a reply has the steps of its request. */
@@ -75,15 +79,30 @@ export function isSameValue(a: Json, b: Json): boolean {
   return a === b || identity(a) === identity(b);
 }
 
-/** Of a longer list, a label shows only the end. */
 const SHOWN_ELEMENTS = 6;
 
-/** `r(5) → [1,2]; append(5, 3)` */
-export function labelOf(steps: readonly MicroOperation[], hasReads: boolean): string {
-  const read = (value: Json): string =>
-    Array.isArray(value) && value.length > SHOWN_ELEMENTS
-      ? `[…,${show(value.slice(-SHOWN_ELEMENTS)).slice(1)}`
-      : show(value);
+/** `[…,4,5,6,…,11,12,13,14,15,16]`: the end of a list, and these elements with their neighbours. */
+export function showList(list: readonly Json[], elements: readonly Json[]): string {
+  const positions = elements.flatMap((element) => {
+    const matches = (one: Json) => isSameValue(one, element);
+    return list.some(matches) ? [list.findIndex(matches), list.findLastIndex(matches)] : [];
+  });
+  const isShown = (at: number) =>
+    at >= list.length - SHOWN_ELEMENTS || positions.some((position) => Math.abs(position - at) <= 1);
+  const texts = list.flatMap((element, at) => (isShown(at) ? show(element) : isShown(at + 1) ? '…' : []));
+  return `[${texts.join(',')}]`;
+}
+
+/**
+ * `r(5) → [1,2]; append(5, 3)`
+ * @param elements those that a long list must show
+ */
+export function labelOf(
+  steps: readonly MicroOperation[],
+  hasReads: boolean,
+  elements: readonly Json[] = [],
+): string {
+  const read = (value: Json): string => (Array.isArray(value) ? showList(value, elements) : show(value));
   const texts = steps.map(([f, key, value]) =>
     f === 'r' ? `r(${show(key)}) → ${hasReads ? read(value) : '?'}` : `${f}(${show(key)}, ${show(value)})`,
   );

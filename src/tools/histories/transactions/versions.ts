@@ -3,7 +3,13 @@ import { identity, show } from '../json.ts';
 import { placeOf } from '../operations.ts';
 import type { Order } from './models.ts';
 import { NONE, type TransactionTable, type Use } from './table.ts';
-import { isSameValue, type KeyVersion, type ReportAnomaly, type TransactionId } from './transaction.ts';
+import {
+  isSameValue,
+  type KeyVersion,
+  type ReportAnomaly,
+  showList,
+  type TransactionId,
+} from './transaction.ts';
 
 /**
  * Recovers the versions of each key and their order from what transactions read (Kingsbury and Alvaro, VLDB 2020,
@@ -119,7 +125,7 @@ function orderRegister(key: Key, report: ReportAnomaly): void {
     const { reader, value, previous, writes, written, isExternal } = read;
     const expected = written > (previous?.written ?? 0) ? writes[written - 1] : previous;
     if (expected !== undefined && !isSameValue(expected.value, value))
-      reportInternal(key, read, show(expected.value), report);
+      report('internal', describeInternal(key, show(value), show(expected.value)), [], reader);
     // Many nodes return 0 for a key without a value, and Maelstrom accepts that.
     const version = versions.get(identity(value)) ?? (value === null || value === 0 ? initial : undefined);
     if (version === undefined) {
@@ -156,7 +162,7 @@ function orderList(key: Key, report: ReportAnomaly): void {
     const last = checkElements(key, read, report);
     if (position >= 0) {
       const title = `Two reads of ${key.name} disagree: one list has ${show(order[position])} where the other has ${show(list[position])}, at position ${position + 1}`;
-      report('incompatible-order', title, [longest.reader], read.reader);
+      report('incompatible-order', title, [longest.reader], read.reader, [order[position]!, list[position]!]);
     } else if (last !== undefined) addReader(key, read, last, updaters, report);
   }
   const unread = new Set(key.versions.values());
@@ -167,7 +173,7 @@ function orderList(key: Key, report: ReportAnomaly): void {
     const { ownPrevious, writer } = version;
     if (ownPrevious !== undefined && unread.has(ownPrevious)) {
       const title = `A read of ${key.name} has ${show(element)} without ${show(ownPrevious.value)} before it, which one transaction appended first`;
-      report('internal', title, [writer], longest.reader);
+      report('internal', title, [writer], longest.reader, [element, ownPrevious.value]);
     }
     last.later = [version];
     last = version;
@@ -188,10 +194,10 @@ function checkElements(key: Key, read: Read, report: ReportAnomaly): KeyVersion 
     version = key.versions.get(identity(element));
     if (version === undefined) {
       const title = `A read of ${key.name} has ${show(element)}, which no transaction appended`;
-      report('garbage-element', title, [], read.reader);
+      report('garbage-element', title, [], read.reader, [element]);
     } else if (seen.has(version)) {
       const title = `A read of ${key.name} has ${show(element)} twice`;
-      report('duplicate-elements', title, [version.writer], read.reader);
+      report('duplicate-elements', title, [version.writer], read.reader, [element]);
     } else checkSource(key, read, version, position === list.length - 1, report);
     seen.add(version);
   }
@@ -206,22 +212,16 @@ function checkOwnAppends(key: Key, read: Read, report: ReportAnomaly): void {
   const expected = previous === undefined ? appended : [...listOf(previous), ...appended];
   const found = previous === undefined ? listOf(read).slice(-written) : listOf(read);
   if (isSameValue(found, expected)) return;
-  reportInternal(
-    key,
-    read,
-    `${previous === undefined ? 'a list that ends with ' : ''}${show(expected)}`,
-    report,
-  );
+  const position = found.findIndex((element, i) => !isSameValue(element, expected[i] as Json));
+  const first = position < 0 ? found.length : position;
+  const differing = [found, expected].flatMap((list) => list.slice(first, first + 1));
+  const required = `${previous === undefined ? 'a list that ends with ' : ''}${showList(expected, differing)}`;
+  const seen = read.value === null ? 'null' : showList(listOf(read), differing);
+  report('internal', describeInternal(key, seen, required), [], read.reader, differing);
 }
 
-function reportInternal(
-  { name }: Key,
-  { reader, value }: Read,
-  expected: string,
-  report: ReportAnomaly,
-): void {
-  const title = `A transaction read ${show(value)} from ${name}, but its own earlier steps require ${expected}`;
-  report('internal', title, [], reader);
+function describeInternal({ name }: Key, found: string, expected: string): string {
+  return `A transaction read ${found} from ${name}, but its own earlier steps require ${expected}`;
 }
 
 /** Checks that a read may see a write. @param isLatest the read shows no later write */
@@ -242,7 +242,9 @@ function checkSource(
   else if (writer !== reader && isLatest && !isFinal)
     anomaly = ['G1b', 'although its writer changed the key again before it committed'];
   else return;
-  report(anomaly[0], `A transaction read ${show(value)} from ${name}, ${anomaly[1]}`, [writer], reader);
+  report(anomaly[0], `A transaction read ${show(value)} from ${name}, ${anomaly[1]}`, [writer], reader, [
+    value,
+  ]);
 }
 
 /** @param updaters for each version, a transaction that read it and then wrote the key */

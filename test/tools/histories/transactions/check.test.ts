@@ -224,3 +224,27 @@ describe.each(['w', 'append'] as const)('large histories with %s', (write) => {
     expect(check(pairs.join('|'), STRICT).counts).toEqual({ 'G-single-realtime': 1 });
   });
 });
+
+describe('the text of an anomaly shows the place in a long list', () => {
+  const rest = Array.from({ length: 30 }, (_, index) => 103 + index);
+  const appends = (key: string) => rest.map((element) => `${key}+${element}`).join(' ');
+  const end = '…,127,128,129,130,131,132]';
+  it.each([
+    [
+      'incompatible-order',
+      `x+101 | x+102 | ${appends('x')} | x?[101,102,${rest}] | x?[102,101,${rest}]`,
+      [`→ [101,102,103,${end}`, `→ [102,101,103,${end}`],
+    ],
+    ['garbage-element', `x+1 x+2 ${appends('x')} | x?[1,2,7,${rest}]`, [`→ […,2,7,103,${end}`]],
+    ['duplicate-elements', `x+1 x+2 ${appends('x')} | x?[1,2,1,${rest}]`, [`→ [1,2,1,103,${end}`]],
+    ['G1a', `x+1 fail | ${appends('x')} | x?[1,${rest}]`, [`→ [1,103,${end}`]],
+    [
+      'internal',
+      `${appends('x')} | x?[${rest}] x+1 x?[${rest}]`,
+      [`read [${end} from key "x", but its own earlier steps require […,128,129,130,131,132,1]`],
+    ],
+  ])('%s', (type, history, parts) => {
+    const { text } = check(history, SI).problems.find((one) => one.type === type)!;
+    for (const part of parts) expect(text).toContain(part);
+  });
+});
