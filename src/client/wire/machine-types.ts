@@ -44,9 +44,16 @@ export type SchemaPaths<Schema> = Schema extends { readonly states: infer States
   ? {
       [Name in keyof States & (string | number)]: string extends Name
         ? string
-        : `${Name}` | `${Name}.${SchemaPaths<States[Name]>}`;
+        : EscapedKey<`${Name}`> | `${EscapedKey<`${Name}`>}.${SchemaPaths<States[Name]>}`;
     }[keyof States & (string | number)]
   : never;
+
+/** The key of a state as a part of a path, with a backslash before each dot and each backslash. */
+export type EscapedKey<Key extends string> = Key extends `${infer Head}\\${infer Rest}`
+  ? `${EscapedKey<Head>}\\\\${EscapedKey<Rest>}`
+  : Key extends `${infer Head}.${infer Rest}`
+    ? `${Head}\\.${EscapedKey<Rest>}`
+    : Key;
 
 /** The last argument of `create`. `input` is required unless the machine accepts the default, `{ id }`. */
 export type CreateArguments<M extends AnyStateMachine, Options> =

@@ -1,12 +1,13 @@
 import { fromJson } from '../../../machines/json.ts';
+import { formatStatePath } from '../util/state-paths.ts';
 
 /** Formats an XState state value as text: `paid`, or `shipping.packed` for a nested state. Commas separate regions. */
 export function stateText(value: unknown): string {
-  if (typeof value !== 'object' || value === null) return String(value);
+  if (typeof value !== 'object' || value === null) return formatStatePath([String(value)]);
   return Object.entries(value)
     .map(([name, inner]) => {
-      const text = stateText(inner);
-      return text === '' ? name : `${name}.${text}`;
+      const [outer, text] = [formatStatePath([name]), stateText(inner)];
+      return text === '' ? outer : `${outer}.${text}`;
     })
     .join(', ');
 }

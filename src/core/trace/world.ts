@@ -1,4 +1,5 @@
 import type { Json } from '../../../machines/json.ts';
+import { formatStatePath } from '../util/state-paths.ts';
 import type { Edit, FaultRecord, StateValue, StepRecord, TraceRecord, VerdictRecord } from './format.ts';
 
 /** The state of the cluster at one record of a trace: every node, and the state and context of every actor. */
@@ -194,12 +195,13 @@ export function activeIds(chart: string, state: StateValue): string[] {
   const walk = (prefix: string, value: StateValue | undefined) => {
     if (value === undefined) return;
     if (typeof value === 'string') {
-      if (value !== '') ids.push(`${prefix}.${value}`);
+      if (value !== '') ids.push(`${prefix}.${formatStatePath([value])}`);
       return;
     }
     for (const [key, inner] of Object.entries(value)) {
-      ids.push(`${prefix}.${key}`);
-      walk(`${prefix}.${key}`, inner);
+      const id = `${prefix}.${formatStatePath([key])}`;
+      ids.push(id);
+      walk(id, inner);
     }
   };
   walk(chart, state);

@@ -7,13 +7,13 @@ import type {
   ListItem,
   StateSummary,
 } from '../../client/wire/actor-lists.ts';
+import { isActiveIn, parseStatePath } from '../../core/util/state-paths.ts';
 import type { ActorRow, ActorSummary, OutboxMessage } from '../wire/actor-changes.ts';
 import type { FieldCondition } from '../wire/index-entries.ts';
 import type { ActorOperation, ClientOutcome } from '../wire/operations.ts';
 import type { HistoryEntry } from '../wire/stored-actors.ts';
 import type { Executor } from './executor/executor.ts';
 import type { ActorTypes } from './model/actor-types.ts';
-import { isActiveIn } from './model/migration.ts';
 import type { ProgressEvent } from './owner/ports.ts';
 
 /**
@@ -167,7 +167,7 @@ export function describeSummary(
 type SummaryFilter = Exclude<FilterName, 'olderThan'>;
 
 const FILTER_MATCHERS: Record<SummaryFilter, (summary: ActorSummary, text: string) => boolean> = {
-  state: ({ value }, text) => isActiveIn(fromJson(value) as Json, text.split('.')),
+  state: ({ value }, text) => isActiveIn(fromJson(value), parseStatePath(text)),
   status: ({ status }, text) => status === text,
   version: ({ version }, text) => version === text,
   retrying: ({ isRetrying }) => isRetrying,

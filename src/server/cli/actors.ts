@@ -20,6 +20,7 @@ import { type HttpAddress, readHttpAddress } from '../../core/host/http-address.
 import { fetchTrusting, requestJson } from '../../core/host/request-json.ts';
 import { stateText } from '../../core/runtime/plain-data.ts';
 import { formatNumber, shortened } from '../../core/util/format.ts';
+import { toStateValue } from '../../core/util/state-paths.ts';
 import { UsageError } from '../../core/util/usage.ts';
 import { isFields } from '../../core/wire/values.ts';
 import {
@@ -363,10 +364,10 @@ function objectIn(name: string, text: string): object {
 function stateOf({ value, context }: Options): ActorState {
   if (value === undefined && context === undefined)
     throw new UsageError('replace needs --value or --context', 'add the new state, such as --value paid');
-  const nested = (path: string) =>
-    (path.split('.') as unknown[]).reduceRight((inner, name) => ({ [name as string]: inner }));
   return {
-    ...(value !== undefined && { value: /^\s*\{/.test(value) ? objectIn('--value', value) : nested(value) }),
+    ...(value !== undefined && {
+      value: /^\s*\{/.test(value) ? objectIn('--value', value) : toStateValue(value),
+    }),
     ...(context !== undefined && { context: objectIn('--context', context) }),
   } as ActorState;
 }

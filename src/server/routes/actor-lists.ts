@@ -1,5 +1,7 @@
 import type { CountGroup } from '../../client/wire/actor-lists.ts';
 import { yieldToEventLoop } from '../../core/host/clock.ts';
+import { listStates } from '../../core/runtime/introspection/machines.ts';
+import { formatStatePath } from '../../core/util/state-paths.ts';
 import type { ActorFilter, FoundActor, ListOptions, Page } from '../actors/actor-service.ts';
 import type { ActorType } from '../actors/model/actor-types.ts';
 import { type Caller, showListed } from '../http/disclosure.ts';
@@ -53,6 +55,20 @@ export function checkWhere({ actors }: Caller, type: ActorType, where: readonly 
   if (actors.hasOtherCode?.(type.name))
     throw unavailable(`${problem} on this worker; retry when the deploy has finished`);
   throw malformed(`${problem}; ${known}`);
+}
+
+/**
+ * Throws 400 for the path of a state whose dots lack their escapes. Any other unknown path passes, because an actor of
+ * an earlier version may be in that state.
+ */
+export function checkEscapes({ name, machine }: ActorType, state: string | undefined): void {
+  if (state === undefined) return;
+  const paths = listStates(machine.root).map(({ path }) => path);
+  const meant = paths.find((keys) => keys.join('.') === state);
+  if (meant === undefined || paths.some((keys) => formatStatePath(keys) === state)) return;
+  throw malformed(
+    `${name} has no state ${state}; write ${formatStatePath(meant)}, because a dot separates states`,
+  );
 }
 
 /**

@@ -45,7 +45,15 @@ import {
   readExport,
   requireType,
 } from './actor-calls.ts';
-import { checkWhere, countActors, isWhere, listActors, parseWhere, type Selection } from './actor-lists.ts';
+import {
+  checkEscapes,
+  checkWhere,
+  countActors,
+  isWhere,
+  listActors,
+  parseWhere,
+  type Selection,
+} from './actor-lists.ts';
 import { waitFor, watchMany, watchOne } from './actor-watches.ts';
 
 /** The routes under `/actors`, which read, change, list and watch actors. */
@@ -362,6 +370,7 @@ async function select(
   const texts = Object.fromEntries(where.map(({ name, text }) => [name, text]));
   await caller.ask?.({ action, type: type.name, where: texts });
   checkWhere(caller, type, where);
+  checkEscapes(type, filter.state);
   return {
     caller,
     type: type.name,

@@ -5,11 +5,11 @@ import type { ProgressMark } from '../../client/wire/progress.ts';
 import { DELTA_JSON, deriveBase } from '../../client/wire/snapshot-deltas.ts';
 import { NamedTimers, yieldToEventLoop } from '../../core/host/clock.ts';
 import { listStates } from '../../core/runtime/introspection/machines.ts';
+import { formatStatePath, isActiveIn, parseStatePath } from '../../core/util/state-paths.ts';
 import { isCount, isFields } from '../../core/wire/values.ts';
 import type { ChangeSink, PreparedStream } from '../actors/actor-service.ts';
 import type { ActorType } from '../actors/model/actor-types.ts';
 import { parseBody } from '../actors/model/bodies.ts';
-import { isActiveIn } from '../actors/model/migration.ts';
 import { nameOf } from '../actors/model/record.ts';
 import type { ProgressEvent } from '../actors/owner/ports.ts';
 import { describeState, type Head, parseHead } from '../http/actor-responses.ts';
@@ -479,7 +479,7 @@ function compileCondition({ name, machine }: ActorType, query: WaitQuery): (head
   check(
     'state',
     state,
-    states.map(({ path }) => path.join('.')),
+    states.map(({ path }) => formatStatePath(path)),
   );
   check(
     'tag',
@@ -488,6 +488,6 @@ function compileCondition({ name, machine }: ActorType, query: WaitQuery): (head
   );
   return (head) =>
     head.status === (status ?? head.status) &&
-    (state === undefined || (head.value !== null && isActiveIn(head.value, state.split('.')))) &&
+    (state === undefined || (head.value !== null && isActiveIn(head.value, parseStatePath(state)))) &&
     (tag === undefined || describeState(machine, head.value).tags.includes(tag));
 }

@@ -1,6 +1,7 @@
 import type { AnyStateMachine, AnyStateNode } from 'xstate';
 import { eventText } from '../../core/runtime/introspection/labels.ts';
 import { listStates } from '../../core/runtime/introspection/machines.ts';
+import { formatStatePath } from '../../core/util/state-paths.ts';
 
 /** The type of transitions in the nodes of a chart. */
 export type ChartTransition = AnyStateNode['transitions'] extends Map<string, (infer T)[]> ? T : never;
@@ -18,7 +19,7 @@ export type NamedTransition = {
 
 /** The path of a state, separated by dots; `(root)` for the chart itself. */
 export function stateName(node: AnyStateNode): string {
-  return node.path.length === 0 ? '(root)' : node.path.join('.');
+  return node.path.length === 0 ? '(root)' : formatStatePath(node.path);
 }
 
 /** The states that a chart enters first, before any eventless transition. */

@@ -1,10 +1,11 @@
 import { group } from 'd3-array';
-import type { AnyMachineSnapshot, AnyStateNode, AnyTransitionDefinition, StateValue } from 'xstate';
+import type { AnyMachineSnapshot, AnyStateNode, AnyTransitionDefinition } from 'xstate';
 import { hasTransitionFor } from '../../core/maelstrom/protocol/definition.ts';
 import { isClient, ROOT } from '../../core/maelstrom/protocol/node-actor.ts';
 import { type ProtocolRole, roleOf } from '../../core/maelstrom/protocol/roles.ts';
 import { eventText } from '../../core/runtime/introspection/labels.ts';
 import { counted } from '../../core/util/format.ts';
+import { formatStatePath, listLeafPaths } from '../../core/util/state-paths.ts';
 import { type Body, describeBody, describeChange, valueText } from './values.ts';
 
 /** One step of a run, as `check`, `sim`, their functions for tests, and the viewer show it. */
@@ -188,7 +189,7 @@ export function describeUnhandled({ type, in_reply_to }: Body, snapshots: Snapsh
 }
 
 function nameOf({ path }: AnyStateNode): string {
-  return path.join('.') || 'root';
+  return formatStatePath(path) || 'root';
 }
 
 function describeChanges(before: States, after: States): string[] {
@@ -199,23 +200,14 @@ function describeChanges(before: States, after: States): string[] {
       if (earlier !== undefined) return describeChange(name, earlier.context[name], field);
       return path === ROOT && INPUT_FIELDS.includes(name) ? [] : `${name}=${valueText(field)}`;
     });
-    const active = listStates(earlier?.value ?? {});
-    const entered = listStates(value).filter((state) => !active.includes(state));
+    const active = listLeafPaths(earlier?.value ?? {});
+    const entered = listLeafPaths(value).filter((state) => !active.includes(state));
     const changes = [entered.join(', '), ...fields].filter(Boolean);
     if (changes.length === 0) return [];
     return [path === ROOT ? changes : [`(${childName(path)}: ${changes.join(' ')})`]];
   });
   const hidden = machines.splice(MAX_LISTED).length;
   return [...machines.flat(), ...(hidden > 0 ? [`(${counted(hidden, 'more child', 'more children')})`] : [])];
-}
-
-/** The path of the active state in each region. */
-function listStates(value: StateValue): string[] {
-  if (typeof value === 'string') return [value];
-  return Object.entries(value).flatMap(([name, inner]) => {
-    const paths = listStates(inner ?? {});
-    return paths.length === 0 ? name : paths.map((path) => `${name}.${path}`);
-  });
 }
 
 function childName(path: string): string {

@@ -3,6 +3,7 @@ import type { ProtocolDefinition } from '../../core/maelstrom/protocol/definitio
 import { eventText, guardText } from '../../core/runtime/introspection/labels.ts';
 import { listStates } from '../../core/runtime/introspection/machines.ts';
 import { hash } from '../../core/util/hash.ts';
+import { formatStatePath } from '../../core/util/state-paths.ts';
 
 /** Names the states and transitions of a user's chart and of its children, for reports on what no run has tested. */
 
@@ -95,7 +96,7 @@ export function nameTransitions(
   const started = new Set(Array.from(taken, ({ source }) => source.machine));
   for (const [machine, owner] of listMachines(charts, started)) {
     for (const state of listStates(machine.root)) {
-      const place = `${state.path.join('.') || 'root'}${owner}`;
+      const place = `${formatStatePath(state.path) || 'root'}${owner}`;
       for (const [type, branches] of [...state.transitions, ['', state.always ?? []] as const]) {
         const conditions = describeConditions(branches);
         for (const [index, branch] of branches.entries())

@@ -24,6 +24,7 @@ import {
 import { deepFreeze } from '../../core/maelstrom/protocol/values.ts';
 import { listStates } from '../../core/runtime/introspection/machines.ts';
 import { counted, messageOf } from '../../core/util/format.ts';
+import { formatStatePath } from '../../core/util/state-paths.ts';
 import { UsageError } from '../../core/util/usage.ts';
 import type { Assumptions } from '../faults/assumptions.ts';
 import type { HistoryEvent } from '../histories/history.ts';
@@ -93,7 +94,7 @@ export function listTransient(charts: Charts, passedThrough: ReadonlySet<AnyStat
   const names = [...listMachines(charts)].flatMap(([{ root }, owner]) =>
     listStates(root)
       .filter((state) => state !== root && (passed.has(state.id) || isAlwaysLeft(state)))
-      .map(({ path }) => `"${path.join('.')}"${owner}`),
+      .map(({ path }) => `"${formatStatePath(path)}"${owner}`),
   );
   return [...new Set(names)];
 }

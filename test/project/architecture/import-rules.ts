@@ -77,7 +77,7 @@ const TOOL_COMMANDS =
 const LOADERS = '^src/(tools/cli/(main|program)|main/actorum)\\.ts$';
 
 /** The client, and the files that it shares with the nodes. */
-const CLIENT = ['^src/client/', '^src/core/util/(abort|hash)\\.ts$'];
+const CLIENT = ['^src/client/', '^src/core/util/(abort|hash|state-paths)\\.ts$'];
 
 const packages = (...names: string[]) => `(^|/)node_modules/(${names.join('|')})/`;
 

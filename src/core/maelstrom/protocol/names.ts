@@ -10,6 +10,7 @@ import { listStates, withChildMachines } from '../../runtime/introspection/machi
 import { describeUnimplemented, findUnknownNames } from '../../runtime/introspection/unknown-names.ts';
 import { stateText } from '../../runtime/plain-data.ts';
 import { counted } from '../../util/format.ts';
+import { formatStatePath, parseStatePath } from '../../util/state-paths.ts';
 import { UsageError } from '../../util/usage.ts';
 import { hasTransitionFor, listCharts, listClients, type ProtocolDefinition } from './definition.ts';
 
@@ -65,7 +66,7 @@ function listRoots(protocol: ProtocolDefinition): AnyStateNode[] {
 }
 
 function suggestState(roots: readonly AnyStateNode[], value: StateValue): string {
-  const paths = roots.flatMap(listStates).map(({ path }) => path.join('.'));
+  const paths = roots.flatMap(listStates).map(({ path }) => formatStatePath(path));
   const nearest = closestMatch(stateText(value), paths.filter(Boolean));
   return nearest === undefined ? 'the charts have no states' : `the nearest state is "${nearest}"`;
 }
@@ -127,9 +128,9 @@ export function createCheckedMethods(protocol: ProtocolDefinition) {
 function hasState({ states }: AnyStateNode, value: StateValue = {}): boolean {
   if (typeof value !== 'string')
     return Object.entries(value).every(([key, inner]) => key in states && hasState(states[key]!, inner));
-  if (value.replaceAll('\\', '') in states) return true;
-  const [key = '', ...rest] = value.split('.');
-  return key in states && hasState(states[key]!, rest.join('.'));
+  if (value in states) return true;
+  const [key, ...rest] = parseStatePath(value);
+  return key! in states && (rest.length === 0 || hasState(states[key!]!, formatStatePath(rest)));
 }
 
 /** The step that a node is taking now. `fail` aborts it with an error, and is null between steps. */

@@ -1,4 +1,5 @@
 import type { AnyStateMachine, AnyStateNode, AnyTransitionDefinition } from 'xstate';
+import { formatStatePath, parseStatePath } from '../../util/state-paths.ts';
 import { type Declarations, NOTHING_DECLARED } from './declarations.ts';
 import { actionText, baseName, callText, eventText, guardText, invokedText } from './labels.ts';
 import { checkXStateVersion } from './machines.ts';
@@ -63,9 +64,9 @@ export type ActionModel = { readonly name: string; readonly kind: ActionKind };
 export type ActionKind = 'updates the context' | 'emits effects' | 'is not implemented here';
 
 export type StateModel = {
-  /** The id of the chart, followed by the path. It is XState's id, unless the config gives the state another. */
+  /** The id of the chart, followed by the path. */
   readonly id: string;
-  /** The keys from the root to this state, separated by dots; empty for the root. */
+  /** The keys from the root to this state, as `formatStatePath` joins them; empty for the root. */
   readonly path: string;
   readonly key: string;
   readonly type: 'atomic' | 'compound' | 'parallel' | 'final' | 'history';
@@ -197,9 +198,7 @@ function historyDefaultOf(node: AnyStateNode): TransitionModel[] {
   if (node.type !== 'history' || target === undefined) return [];
   const state = target.startsWith('#')
     ? node.machine.getStateNodeById(target)
-    : target
-        .split('.')
-        .reduce((outer, key) => outer.states[key] as AnyStateNode, node.parent as AnyStateNode);
+    : parseStatePath(target).reduce((outer, key) => outer.states[key]!, node.parent!);
   return [
     {
       event: null,
@@ -216,11 +215,11 @@ function historyDefaultOf(node: AnyStateNode): TransitionModel[] {
 }
 
 function pathOf(node: AnyStateNode): string {
-  return node.path.join('.');
+  return formatStatePath(node.path);
 }
 
 function idOf(node: AnyStateNode): string {
-  return [node.machine.id, ...node.path].join('.');
+  return node.parent === undefined ? node.machine.id : `${node.machine.id}.${pathOf(node)}`;
 }
 
 /** Normalizes a config field that may be missing, a single value or an array, to an array. */

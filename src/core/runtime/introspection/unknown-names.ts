@@ -1,5 +1,6 @@
 import { closestMatch } from 'leven';
 import type { AnyStateMachine, AnyStateNode } from 'xstate';
+import { formatStatePath } from '../../util/state-paths.ts';
 import { isNamed, listStates, withChildMachines } from './machines.ts';
 
 /**
@@ -145,7 +146,7 @@ function compareType(place: string, type: string): UnknownName[] {
 
 function describeState({ path, machine }: AnyStateNode): string {
   const chart = describeChart(machine);
-  return path.length === 0 ? chart : `the state "${path.join('.')}" of ${chart}`;
+  return path.length === 0 ? chart : `the state "${formatStatePath(path)}" of ${chart}`;
 }
 
 function describeChart(machine: AnyStateMachine): string {

@@ -20,7 +20,10 @@ type BodyHashes = Pick<Declaration, 'body' | 'shape' | 'hasCode' | 'isOpaque'>;
 const declarationsByState = new WeakMap<AnyStateNode, readonly Declaration[]>();
 const spawnsByMachine = new WeakMap<AnyStateMachine, readonly Declaration[]>();
 
-/** Returns the path of a state, such as `shipping.packed`. The root has the empty path. */
+/**
+ * Returns the name by which stored declarations refer to a state, such as `shipping.packed`; empty for the root. It is
+ * part of the stored format, and has no escapes.
+ */
 export function statePathOf({ path }: AnyStateNode): string {
   return path.join('.');
 }

@@ -1,5 +1,4 @@
 import type { AnyStateMachine, ContextFrom, MachineContext, SnapshotFrom, StateValue } from 'xstate';
-import type { Json } from '../../../../machines/json.ts';
 import type { MachineOf } from '../../../client/wire/machine-types.ts';
 import { UsageError } from '../../../core/util/usage.ts';
 
@@ -181,12 +180,4 @@ function followsDirectly(next: string, version: string): boolean {
   const [a, b] = [splitVersion(version).map(Number), splitVersion(next).map(Number)];
   const position = b.findIndex((number, at) => number !== (a[at] ?? 0));
   return b[position] === (a[position] ?? 0) + 1 && b.slice(position + 1).every((number) => number === 0);
-}
-
-/** Reports whether the state at `path` is active in the given state value. */
-export function isActiveIn(value: Json | undefined, path: readonly string[]): boolean {
-  const [first, ...rest] = path;
-  if (first === undefined) return true;
-  if (typeof value !== 'object' || value === null) return rest.length === 0 && value === first;
-  return Object.hasOwn(value, first) && isActiveIn((value as { readonly [name: string]: Json })[first], rest);
 }

@@ -1,7 +1,8 @@
 import { fromJson, type Json } from '../../../../machines/json.ts';
+import { isActiveIn } from '../../../core/util/state-paths.ts';
 import type { ActorSummary } from '../../wire/actor-changes.ts';
 import { type ActorType, hasTimersOrInvocations } from '../model/actor-types.ts';
-import { isActiveIn, isLaterVersion } from '../model/migration.ts';
+import { isLaterVersion } from '../model/migration.ts';
 import { resolveNodes } from '../model/xstate-internals.ts';
 import type { OwnerDependencies } from './ports.ts';
 import type { JobQueue } from './queue.ts';

@@ -1,11 +1,12 @@
 import type { AnyActorLogic, AnyStateMachine, AnyStateNode } from 'xstate';
 import type { Json, JsonText } from '../../../../machines/json.ts';
 import { define } from '../../../core/util/containers.ts';
+import { formatStatePath, isActiveIn } from '../../../core/util/state-paths.ts';
 import type { ActorRow } from '../../wire/actor-changes.ts';
 import { type DataSource, readData, sharesData } from '../model/child-data.ts';
 import { describeSpawns, describeState } from '../model/declarations.ts';
 import { ChildIndex } from '../model/details.ts';
-import { isActiveIn, type Migration, runMigrations } from '../model/migration.ts';
+import { type Migration, runMigrations } from '../model/migration.ts';
 import {
   type ChildData,
   type ChildRecord,
@@ -487,7 +488,8 @@ export function checkValue(node: AnyStateNode, value: unknown): unknown {
   const names = Object.keys(node.states).filter((name) => node.states[name]?.type !== 'history');
   const hasValidCount = node.type !== 'compound' || parts?.length === 1;
   if (parts === null || !hasValidCount || parts.some(([name]) => !names.includes(name))) {
-    const where = node.path.length === 0 ? `the machine ${node.id}` : `the state ${node.path.join('.')}`;
+    const where =
+      node.path.length === 0 ? `the machine ${node.id}` : `the state ${formatStatePath(node.path)}`;
     const hint = names.length === 0 ? 'it has none' : `its states are ${names.join(', ')}`;
     throw new Unstorable(`${where} has no state ${JSON.stringify(value)}; ${hint}`);
   }

@@ -12,6 +12,7 @@ import {
 } from '../../../../machines/server/durable-actor.machine.ts';
 import { stateText } from '../../../core/runtime/plain-data.ts';
 import { createStepper } from '../../../core/runtime/step.ts';
+import { isActiveIn } from '../../../core/util/state-paths.ts';
 import { bytesOfJson } from '../../../core/wire/values.ts';
 import { type ActorRow, measureRow, type OutboxMessage } from '../../wire/actor-changes.ts';
 import { encodeRow } from '../../wire/actor-encoding.ts';
@@ -19,7 +20,7 @@ import { type ActorType, type ActorTypes, knowsEvent, listEventTypes } from '../
 import { MAX_EVENT_PARTS } from '../model/capture.ts';
 import { hideCredentials } from '../model/error-fields.ts';
 import { computeFields, hasFailed, isStale, refillFields } from '../model/indexes.ts';
-import { isActiveIn, isLaterVersion } from '../model/migration.ts';
+import { isLaterVersion } from '../model/migration.ts';
 import {
   DAMAGED_MESSAGE,
   eventTypeOf,

@@ -1,6 +1,7 @@
 import type { AnyEventObject, AnyMachineSnapshot, AnyStateNode } from 'xstate';
 import { fromJson } from '../../../../machines/json.ts';
 import { listStates } from '../../../core/runtime/introspection/machines.ts';
+import { formatStatePath } from '../../../core/util/state-paths.ts';
 import { inWords, UsageError } from '../../../core/util/usage.ts';
 import { SIMULATED_FAILURE } from '../../../tools/paths/events.ts';
 import type { ActorType } from '../../actors/model/actor-types.ts';
@@ -175,7 +176,7 @@ export function argumentsIn(
 
 /** The paths of states, such as `shipping.packed`. The root has none. */
 export function pathsOf(nodes: readonly AnyStateNode[]): readonly string[] {
-  return nodes.map(({ path }) => path.join('.')).filter((path) => path !== '');
+  return nodes.map(({ path }) => formatStatePath(path)).filter((path) => path !== '');
 }
 
 /** The states in which an actor of this type could stay, other than the `seen` ones, as `order in state paid`. */

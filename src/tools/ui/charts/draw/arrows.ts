@@ -10,8 +10,9 @@ import type { BoxContent } from './content.ts';
  * The ids of the marks inside a state: the dot that points to its initial state, and the box "any state", from which
  * arrows to inner states start.
  */
-export const dotOf = (state: StateModel) => `${state.id}#initial`;
-export const anyOf = (state: StateModel) => `${state.id}#any`;
+// No state path contains `\#`, so no state has such an id.
+export const dotOf = (state: StateModel) => `${state.id}\\#initial`;
+export const anyOf = (state: StateModel) => `${state.id}\\#any`;
 
 /** The arrows of a drawing. All transitions from one state to another share an arrow. */
 export type Arrow = {
@@ -43,7 +44,7 @@ export function arrowsOf(
         source,
         from: isInward ? anyOf(source) : source.id,
         lines: targets.map((to, line) => ({
-          id: `${source.id}#${index}.${line}`,
+          id: `${source.id}\\#${index}.${line}`,
           to,
           isBack: isInward ? isOverview && to === source.initialId : placeOf(to) < placeOf(source.id),
         })),

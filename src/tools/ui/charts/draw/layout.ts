@@ -289,7 +289,7 @@ function isSealed(chart: ChartModel, state: StateModel): boolean {
 
 /** Whether an arrow is inside `top`, but not inside a state that is laid out already. */
 function belongs({ from, lines }: Arrow, top: StateModel, done: ReadonlyMap<string, Scene>): boolean {
-  const isIn = (id: string, outer: string) => id.startsWith(`${outer}.`) || id.startsWith(`${outer}#`);
+  const isIn = (id: string, outer: string) => id.startsWith(`${outer}.`) || id.startsWith(`${outer}\\#`);
   const isWithin = (outer: string) => isIn(from, outer) && lines.every(({ to }) => isIn(to, outer));
   return (top.path === '' || isWithin(top.id)) && ![...done.keys()].some(isWithin);
 }

@@ -5,6 +5,7 @@ import {
   withInner,
 } from '../../../../core/runtime/introspection/model.ts';
 import { escaped } from '../../../../core/util/html/markup.ts';
+import { parseStatePath } from '../../../../core/util/state-paths.ts';
 import type { Arrow } from './arrows.ts';
 import { anyOf, dotOf } from './arrows.ts';
 import { type BoxContent, ROLES } from './content.ts';
@@ -79,7 +80,7 @@ function hasInner({ children }: StateModel): boolean {
 
 /** Alternates the background of nested frames, so that they can be distinguished. */
 function depthOf({ path }: StateModel): string {
-  return path !== '' && path.split('.').length % 2 === 1 ? 'odd' : 'even';
+  return path !== '' && parseStatePath(path).length % 2 === 1 ? 'odd' : 'even';
 }
 
 function stateOf(scene: Scene, state: StateModel): string {

@@ -4,6 +4,7 @@ import {
   type TransitionModel,
   withInner,
 } from '../../../../core/runtime/introspection/model.ts';
+import { formatStatePath, parseStatePath } from '../../../../core/util/state-paths.ts';
 import { fileForEach } from './format.ts';
 
 /**
@@ -41,7 +42,7 @@ export function diagramOf({ title, root, states }: ChartModel): string {
   const across = arrowsWithin(root).filter(({ text }) => !local.has(text));
   // Mermaid 11 can fail at an arrow to a deeply nested compound state, unless the innermost ones are named first.
   // That order helps only if no arrow crosses a border, and no two of them are siblings.
-  const nested = states.filter(({ path, children }) => path.includes('.') && children.length > 0);
+  const nested = states.filter(({ path, children }) => parentOf(path) !== '' && children.length > 0);
   const hasSiblings = new Set(nested.map(({ path }) => parentOf(path))).size < nested.length;
   const declarations =
     across.length > 0 || hasSiblings ? [] : nested.reverse().map(({ path }) => `  ${idOf(path)}`);
@@ -159,7 +160,7 @@ function leadsInward({ path, children }: StateModel, { targets }: TransitionMode
 
 function parentOf(path: string): string | null {
   if (path === '') return null;
-  return path.slice(0, Math.max(0, path.lastIndexOf('.')));
+  return formatStatePath(parseStatePath(path).slice(0, -1));
 }
 
 function anywhereIn(state: StateModel): string {
@@ -173,7 +174,7 @@ function anywhereTitle({ path, key }: StateModel): string {
 /** A name that Mermaid accepts. Characters that it does not are replaced by their codes, so that names stay unique. */
 function idOf(path: string): string {
   if (path === '') return 'machine_';
-  const parts = path.split('.').map((key) => {
+  const parts = parseStatePath(path).map((key) => {
     const part = key
       .replace(/[\W_]/g, (mark) => `_${mark.charCodeAt(0).toString(16)}_`)
       .replace(/^(?=s*[\d_])/, 's');

@@ -1,3 +1,5 @@
+import { parseStatePath } from '../../../../core/util/state-paths.ts';
+
 /** The drawings of charts. The build writes those of our own charts into the page; others are drawn when they appear. */
 
 declare const CHART_DRAWINGS: { readonly [chart: string]: string };
@@ -73,8 +75,8 @@ export function sizeOf(svg: string): readonly [width: number, height: number] {
 }
 
 function childrenOf(parent: string, ids: readonly string[]): StateNode[] {
-  const depth = parent.split('.').length + 1;
-  return ids
-    .filter((id) => id.startsWith(`${parent}.`) && id.split('.').length === depth)
-    .map((id) => ({ id, key: id.slice(parent.length + 1), children: childrenOf(id, ids) }));
+  return ids.flatMap((id) => {
+    const keys = id.startsWith(`${parent}.`) ? parseStatePath(id.slice(parent.length + 1)) : [];
+    return keys.length === 1 ? { id, key: keys[0]!, children: childrenOf(id, ids) } : [];
+  });
 }
