@@ -2,7 +2,6 @@ import { execFileSync, spawnSync } from 'node:child_process';
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import installAgent from '../../scripts/install-agent.mjs';
 
 /** The examples of the previous release are programs that follow its documentation. They run on today's build. */
 
@@ -25,7 +24,7 @@ describe.skipIf(FILES.length === 0)('the examples of the previous release', () =
     folder = resolve(mkdtempSync('store/examples-'));
     const archive = execFileSync('git', ['archive', commit, 'examples'], { maxBuffer: 2 ** 26 });
     execFileSync('tar', ['-x', '-C', folder], { input: archive });
-    installAgent();
+    execFileSync(process.execPath, ['scripts/install-agent.mjs']);
     symlinkSync(resolve('examples/agent/node_modules'), join(folder, 'examples/agent/node_modules'));
   });
   afterAll(() => rmSync(folder, { recursive: true, force: true }));
