@@ -14,8 +14,8 @@ const FILES = ['test', 'examples']
 
 /** The project of a test file, by its path. `npm test` runs `core` and `isolated`, and `npm run test:all` all four. */
 function projectOf(file: string): 'core' | 'isolated' | 'extended' | 'e2e' {
-  // These tests replace modules, so each needs a process of its own.
-  if (/\/(two-processes-lock-one-directory|catalogue\.soak)\.test\.ts$/.test(file)) return 'isolated';
+  // A test that replaces modules needs a process of its own.
+  if (/\/catalogue\.soak\.test\.ts$/.test(file)) return 'isolated';
   // Only `e2e` installs the packages of this example.
   if (file.startsWith('examples/agent/')) return 'e2e';
   // The parts of the server that mostly compute.

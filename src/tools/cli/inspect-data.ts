@@ -47,12 +47,9 @@ export async function inspectDirectory(directory: string): Promise<Inspection> {
     throw new UsageError(`${directory} does not exist`, "pass a node's --data-dir");
   }
   try {
-    const holder = findLockHolder(directory);
+    const holder = await findLockHolder(directory);
     if (holder !== null) {
-      throw new UsageError(
-        `${directory} is in use by process ${holder}`,
-        'stop that process first; if this is a copy of its directory, delete the holder.* files of the copy',
-      );
+      throw new UsageError(`${directory} is in use by process ${holder}`, 'stop that process first');
     }
     const files = ['data.mdb', 'journal.0', 'journal.1'].map((name) => join(directory, name));
     if (!files.some((file) => existsSync(file))) {

@@ -5,7 +5,7 @@ import { formatBytes } from '../../util/format.ts';
 import type { Engine } from '../engine.ts';
 import { ChecksumCodec } from '../records.ts';
 import { readSuperblocks, type Superblock } from '../superblock.ts';
-import { findLockHolder, lockDirectory, restrictPermissions } from './data-directory.ts';
+import { lockDirectory, restrictPermissions } from './data-directory.ts';
 import { DiskSpace, type DiskUse, SMALL_FILES_BYTES } from './disk-space.ts';
 import { openJournal, syncDirectory, trimJournals, viewJournal } from './journal-file.ts';
 import { COPY_FOLDER, LmdbEngine } from './lmdb-engine.ts';
@@ -39,11 +39,10 @@ export async function openDirectory(
 ): Promise<DurableDirectory> {
   const space = new DiskSpace(directory);
   const hasSpace = await space.ensureSpace(SMALL_FILES_BYTES);
-  const releaseLock = lockDirectory(directory, () => {
-    if (!hasSpace && findLockHolder(directory) === null) trimJournals(directory);
-  });
+  const releaseLock = await lockDirectory(directory);
   let database: LmdbEngine | undefined;
   try {
+    if (!hasSpace) trimJournals(directory);
     rmSync(join(directory, COPY_FOLDER), { recursive: true, force: true });
     // LMDB creates files that other users can read. So the directory is protected before, and the files afterwards.
     restrictPermissions(directory);
@@ -70,14 +69,17 @@ export async function openDirectory(
         });
       },
       async close() {
-        await engine.close();
-        await space.settle();
-        releaseLock();
+        try {
+          await engine.close();
+          await space.settle();
+        } finally {
+          await releaseLock();
+        }
       },
     };
   } catch (error) {
     await database?.close();
-    releaseLock();
+    await releaseLock();
     throw error;
   }
 }
