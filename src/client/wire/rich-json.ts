@@ -298,8 +298,18 @@ function restored(kind: unknown, plain: unknown): unknown {
   throw new Error(`the value is not a valid ${String(kind)}`);
 }
 
+/** Whether a text names a day that exists, in ISO 8601. `Date.parse` also takes "room 1" and February 31. */
+function isIsoDate(text: string): boolean {
+  const [, day] = /^((?:[+-]\d\d)?\d{4}-\d\d-\d\d)(?:T|$)/.exec(text) ?? [];
+  return day !== undefined && new Date(day).toJSON()?.startsWith(day) && !Number.isNaN(Date.parse(text));
+}
+
 /** The most numbers among the keys of a map or the items of a set in a request. V8 can take quadratic time for more. */
 export const MAX_NUMERIC_KEYS = 1000;
+
+const COST_LIMITS =
+  'clients cannot send a RegExp, a BigInt of over 1000 digits, a URL with a host of 400 characters, ' +
+  `or a Map or Set with over ${MAX_NUMERIC_KEYS} numbers as keys`;
 
 /** Whether a value may take far longer to build than its length suggests. A pattern or a long number can take seconds. */
 function isCostly(kind: unknown, plain: unknown): boolean {
@@ -316,7 +326,7 @@ function isCostly(kind: unknown, plain: unknown): boolean {
 
 type ReviveOptions = {
   /** For the body of a request: called for each entry that does not fit or is costly. Its value stays plain. */
-  readonly onFault?: (entry: unknown) => void;
+  readonly onFault?: (entry: unknown, error: Error) => void;
   /**
    * Different keys of a map or a set can have the same JSON, such as two instances with `toJSON`. In an export, such a
    * container stays a list. It would otherwise lose items, which an import would take for an edit.
@@ -348,14 +358,22 @@ export function revive<T>(parsed: T, { onFault, isExport = false }: ReviveOption
         continue;
       }
       const value = readOwn(holder, name);
-      if (onFault !== undefined && isCostly(kind, value))
-        throw new Error('the value is too expensive to parse');
+      if (onFault !== undefined && isCostly(kind, value)) throw new Error(COST_LIMITS);
+      if (
+        onFault !== undefined &&
+        kind === 'Date' &&
+        value !== null &&
+        !(typeof value === 'string' && isIsoDate(value))
+      )
+        throw new Error(
+          `${JSON.stringify(value).slice(0, 60)} is an invalid date; write it as "2026-03-02" or "2026-03-02T09:30:00Z"`,
+        );
       const revived = restored(kind, value);
       const isCollection = revived instanceof Map || revived instanceof Set;
       if (isExport && isCollection && revived.size < (value as unknown[]).length) continue;
       (holder as Fields)[name] = revived;
-    } catch {
-      onFault?.(entry);
+    } catch (error) {
+      onFault?.(entry, error as Error);
     }
   }
   return parsed;

@@ -6,7 +6,7 @@ import { invariant } from '../../../machines/assert.ts';
  * data directories, rows and functions in PostgreSQL, and messages between nodes. Backups and exports have versions of
  * their own. Decision 0080 explains how to change it.
  */
-export const FORMAT = 24;
+export const FORMAT = 25;
 /**
  * The `FORMAT` of the previous release. It is the oldest format that this release writes, and the oldest one of a node
  * that it runs beside.

@@ -7,8 +7,8 @@ import { ageText, localTimeText } from './clock.ts';
 import { Create, Replace, Send } from './forms.tsx';
 import { fieldsOf } from './history.ts';
 import { inlineTypeTags } from './kinds.ts';
-import { Problem, Sheet, Status, statesText, useDrawing } from './parts.tsx';
-import { listLink } from './places.ts';
+import { ChangeButton, Name, Problem, Sheet, Status, statesText, TrimmedLink, useDrawing } from './parts.tsx';
+import { actorLink, listLink } from './places.ts';
 import type { ActorResponse, Chart, DeadLetterFields } from './responses.ts';
 import { type ShownStep, Steps, withLaterSteps } from './steps.tsx';
 import { DeadLetters, Work } from './work.tsx';
@@ -73,17 +73,7 @@ export function ActorScreen({ chart, id, files }: ActorProps) {
     <>
       <Heading type={type} id={id} actor={actor} />
       <Problem text={error?.status === 0 ? undefined : error?.message} />
-      {actor?.error ? (
-        <div class="problem" role="alert">
-          <b>{String(actor.error.message)}</b>
-          {actor.error.stack === null ? null : (
-            <details>
-              <summary>Stack</summary>
-              <pre>{actor.error.stack}</pre>
-            </details>
-          )}
-        </div>
-      ) : null}
+      {actor ? <Failure path={actorPathOf(type, id)} actor={actor} /> : null}
       <div class="columns actor-columns">
         <div>
           <Sheet
@@ -105,7 +95,7 @@ export function ActorScreen({ chart, id, files }: ActorProps) {
         </div>
         <div class="side">
           {actor ? (
-            <Steps {...{ type, id, files, steps, place, move, choose }} problem={value?.problem} />
+            <Steps {...{ chart, id, files, steps, place, move, choose }} problem={value?.problem} />
           ) : null}
           <DeadLetters path={actorPathOf(type, id)} letters={actor ?? value?.absent ?? {}} />
           {shown ? (
@@ -132,9 +122,34 @@ export function ActorScreen({ chart, id, files }: ActorProps) {
             />
           ) : null}
           {actor === null ? <Create path={actorPathOf(type, id)} id={id} /> : null}
-          {actor ? <Replace path={actorPathOf(type, id)} actor={actor} /> : null}
+          {actor && !actor.incompatible ? <Replace path={actorPathOf(type, id)} actor={actor} /> : null}
         </div>
       </div>
+    </>
+  );
+}
+
+/** Why an actor is suspended or incompatible. For an incompatible one, the repair follows at once. */
+function Failure({ path, actor }: { readonly path: string; readonly actor: ActorResponse }) {
+  const { error, incompatible } = actor;
+  if (error === null) return null;
+  return (
+    <>
+      <div class="problem" role="alert">
+        <b>{String(error.message)}</b>
+        {incompatible ? (
+          <p>
+            Deploy code that can load this actor, with a migration or by a rollback. Or replace its state.
+          </p>
+        ) : null}
+        {error.stack === null ? null : (
+          <details>
+            <summary>Stack</summary>
+            <pre>{error.stack}</pre>
+          </details>
+        )}
+      </div>
+      {incompatible ? <Replace path={path} actor={actor} /> : null}
     </>
   );
 }
@@ -148,14 +163,13 @@ type HeadingProps = {
 function Heading({ type, id, actor }: HeadingProps) {
   const action = useAction();
   const repair = (name: string, text: string, look = '') => (
-    <button
-      type="button"
+    <ChangeButton
       class={look}
       disabled={action.isBusy}
-      onClick={() => action.run(() => change('POST', `${actorPathOf(type, id)}/${name}`, {}))}
+      onClick={() => action.run(() => change('POST', `${actorPathOf(type, id)}/${name}`, '{}'))}
     >
       {text}
-    </button>
+    </ChangeButton>
   );
   const remove = () => {
     if (confirm(`Delete ${type} ${id} and its history? This cannot be undone.`))
@@ -165,13 +179,13 @@ function Heading({ type, id, actor }: HeadingProps) {
     <>
       <div class="row heading">
         <h1>
-          <a href={listLink(type)}>{type}</a> <i>/</i> <bdi>{id}</bdi>
+          <a href={listLink(type)}>{type}</a> <i>/</i> <Name text={id} />
         </h1>
         {actor === null ? <span class="quiet">does not exist</span> : null}
         {actor ? (
           <>
             <Status
-              status={actor.status}
+              status={actor.incompatible ? 'incompatible' : actor.status}
               isRetrying={actor.status === 'active' && actor.invocations.some(({ error }) => error !== null)}
             />
             <span class="quiet" data-now={statesText(actor.value)}>
@@ -181,18 +195,19 @@ function Heading({ type, id, actor }: HeadingProps) {
             </span>
             <span class="grow" />
             <span class="row">
-              {actor.status === 'error' ? repair('retry', 'Retry', 'main') : null}
+              {actor.status === 'error' && !actor.incompatible ? repair('retry', 'Retry', 'main') : null}
               {actor.status === 'active' && actor.deadLetterCount ? repair('retry', 'Retry') : null}
               {actor.status === 'paused' ? repair('resume', 'Resume', 'main') : null}
               {actor.status === 'active' ? repair('pause', 'Pause') : null}
-              <button type="button" class="danger" disabled={action.isBusy} onClick={remove}>
+              <ChangeButton class="danger" disabled={action.isBusy} onClick={remove}>
                 Delete
-              </button>
+              </ChangeButton>
             </span>
           </>
         ) : null}
       </div>
       <Problem text={action.problem} />
+      {actor === null ? <TrimmedLink text={id} linkTo={(name) => actorLink(type, name)} /> : null}
     </>
   );
 }

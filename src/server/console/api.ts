@@ -1,12 +1,11 @@
-import { useEffect, useState } from 'preact/hooks';
+import { useEffect, useRef, useState } from 'preact/hooks';
 import { BehaviorSubject, EMPTY, fromEvent, merge, repeat, Subject, startWith, switchMap } from 'rxjs';
-import type { Json } from '../../../machines/json.ts';
-import { fromJson } from '../../../machines/json.ts';
+import { parseJson } from '../../../machines/json.ts';
 import { RICH_JSON } from '../../client/wire/rich-json.ts';
-import { abortable } from '../../core/util/abort.ts';
+import { abortable, aborts } from '../../core/util/abort.ts';
 import { messageOf } from '../../core/util/format.ts';
+import { silences } from '../../tools/ui/inspect/page/silence.ts';
 import { setClock } from './clock.ts';
-import { extractTypeTags } from './kinds.ts';
 import { encoded } from './places.ts';
 import type { Register } from './responses.ts';
 
@@ -35,6 +34,8 @@ export class Refused extends Error {
 export const codeProblem = new BehaviorSubject<string | null>(null);
 /** Emits when the page has changed something, so that all parts read again. */
 const changes = new Subject<void>();
+/** Emits for each response of the node. */
+const responses = new Subject<void>();
 
 export function hasToken(): boolean {
   return sessionStorage.getItem(TOKEN) !== null;
@@ -55,19 +56,25 @@ export function open(path: string, { headers, ...options }: Options = {}): Promi
   return fetch(`../${path}`, { ...options, headers: { ...headers, ...authorization } });
 }
 
-/** @throws Refused */
-export async function request<T>(path: string, options: Options = {}): Promise<T> {
-  const response = await open(path, options).catch(() => {
-    const outcome = options.method === undefined ? '' : '; the change may have been applied';
-    throw new Refused(0, `the node is not responding${outcome}`);
-  });
+/**
+ * A request may take any time while the node responds to others. It is given up when the node falls silent.
+ * @throws Refused
+ */
+export async function request<T>(path: string, { signal, ...options }: Options = {}): Promise<T> {
+  const controller = new AbortController();
+  const ending = merge(aborts(signal), silences(responses)).subscribe(() => controller.abort());
+  const [response, text] = await open(path, { ...options, signal: controller.signal })
+    .then(async (opened) => [opened, await opened.text()] as const)
+    .catch(() => {
+      const outcome = options.method === undefined ? '' : '; the change may have been applied';
+      throw new Refused(0, `the node is not responding${outcome}`);
+    })
+    .finally(() => ending.unsubscribe());
+  responses.next();
   setClock(response.headers.get('date'));
   if (path === 'charts')
     codeProblem.next(decodeURIComponent(response.headers.get('actorum-problem') ?? '') || null);
-  const body = (await response
-    .text()
-    .then(fromJson)
-    .catch(() => null)) as (T & { readonly text?: unknown }) | null;
+  const body = (parseJson(text) ?? null) as (T & { readonly text?: unknown }) | null;
   if (response.ok && body !== null) return body;
   throw new Refused(
     response.status,
@@ -77,39 +84,43 @@ export async function request<T>(path: string, options: Options = {}): Promise<T
 }
 
 /**
- * Sends a change. Its body may have the tags of `inlineTypeTags`.
+ * Sends a change.
+ * @param body JSON, which may have `$types`
  * @param ifIndex only if this is still the latest step of the actor
  */
-export function change<T>(method: string, path: string, body?: unknown, ifIndex?: number): Promise<T> {
+export function change<T>(method: string, path: string, body?: string, ifIndex?: number): Promise<T> {
   const headers = {
     ...(ifIndex !== undefined && { 'if-match': `"${ifIndex}"` }),
     ...(body !== undefined && { 'content-type': RICH_JSON }),
   };
-  const content = body === undefined ? {} : { body: JSON.stringify(extractTypeTags(body as Json)) };
+  const content = body === undefined ? {} : { body };
   return request<T>(path, { method, headers, ...content }).finally(() => changes.next());
 }
 
-/** Writes or deletes a key. Except in mode lww, it replaces only the versions that the user has `seen`. A write keeps the lease. */
+/**
+ * Writes or deletes a key. Except in mode lww, it replaces only the versions that the user has `seen`. A write keeps the lease.
+ * @param body the value as JSON
+ */
 export function changeKey(
   method: 'PUT' | 'DELETE',
   key: string,
   seen: Register,
-  value?: unknown,
-): Promise<unknown> {
+  body?: string,
+): Promise<Pick<Register, 'context'>> {
   const [version] = seen.versions;
   const headers: Record<string, string> = {};
   if (seen.context !== undefined) headers['actorum-context'] = seen.context;
   else if (version !== undefined && 'index' in version) headers['if-match'] = `"${version.index}"`;
   else if (seen.chart === 'linear-register') headers['if-none-match'] = '*';
-  const content = value === undefined ? {} : { body: JSON.stringify(value) };
+  const content = body === undefined ? {} : { body };
   const query = method === 'PUT' && seen.lease !== undefined ? `?lease=${seen.lease}` : '';
-  return request(`kv/${encoded(key)}${query}`, { method, headers, ...content }).finally(() => changes.next());
+  const path = `kv/${encoded(key)}${query}`;
+  return request<Pick<Register, 'context'>>(path, { method, headers, ...content }).finally(() =>
+    changes.next(),
+  );
 }
 
-/** @throws Refused for an id that a browser would remove from the path */
 export function actorPathOf(type: string, id: string): string {
-  if (id === '.' || id === '..')
-    throw new Refused(400, `a browser cannot address the id "${id}"; use curl --path-as-is`);
   return `actors/${encoded(type)}/${encoded(id)}`;
 }
 
@@ -164,7 +175,11 @@ export function useResponse<T>(path: string, pollMs?: number): Polled<T> {
 /** Runs one action at a time, and keeps the text of its outcome. */
 export function useAction() {
   const [state, setState] = useState<{ isBusy?: true; problem?: string; note?: string }>({});
+  // The state disables a button only at the next render.
+  const isRunning = useRef(false);
   const run = async (act: (tell: (note: string) => void) => Promise<unknown>) => {
+    if (isRunning.current) return;
+    isRunning.current = true;
     let note = {};
     setState({ isBusy: true });
     try {
@@ -176,6 +191,7 @@ export function useAction() {
     } catch (error) {
       setState({ problem: messageOf(error) });
     }
+    isRunning.current = false;
   };
   return { ...state, isBusy: state.isBusy === true, run };
 }

@@ -31,7 +31,8 @@ export function ClusterScreen({ health: { node, store } }: { readonly health: He
 
 function Polled<T>({ path, show }: { readonly path: string; readonly show: (response: T) => JSX.Element }) {
   const { value, error } = useResponse<T>(path);
-  return value === undefined ? <Problem text={error?.message} /> : show(value);
+  // An earlier response says nothing about the health now.
+  return value === undefined || error !== undefined ? <Problem text={error?.message} /> : show(value);
 }
 
 function LiveView({ members, self }: { readonly members: RaftMembers; readonly self: string }) {

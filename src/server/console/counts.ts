@@ -1,4 +1,6 @@
+import type { ChartModel } from '../../core/runtime/introspection/model.ts';
 import { activeIds } from '../../core/trace/world.ts';
+import { isLaterVersion } from '../actors/model/migration.ts';
 import type { StateGroup } from './responses.ts';
 
 /** The actors of a state, with those of the states inside it. */
@@ -38,4 +40,24 @@ export function countsOf(groups: readonly StateGroup[]): ReadonlyMap<string, Cou
     }
   }
   return counts;
+}
+
+/** The actors that the code cannot load as they are stored. A migration may repair the `unmigrated` ones. */
+export type Misfits = { incompatible: number; unmigrated: number };
+
+/** Counts the actors of a later version, and those in a state that the chart lacks. */
+export function countMisfits(
+  groups: readonly StateGroup[],
+  { states }: ChartModel,
+  version: string | null,
+): Misfits {
+  const paths = new Set(['', ...states.map(({ path }) => path)]);
+  const misfits = { incompatible: 0, unmigrated: 0 };
+  for (const group of groups) {
+    const fits = [...countsOf([group]).keys()].every((path) => paths.has(path));
+    const isLater = isLaterVersion(group.version ?? '', version ?? '');
+    if (isLater || !fits)
+      misfits[isLater || group.version === version ? 'incompatible' : 'unmigrated'] += group.count;
+  }
+  return misfits;
 }

@@ -3,8 +3,10 @@ import { useState } from 'preact/hooks';
 import { fromJson } from '../../../machines/json.ts';
 import { messageOf } from '../../core/util/format.ts';
 import { change, useAction } from './api.ts';
+import { localTimeText, nowMs } from './clock.ts';
 import { isSameText } from './history.ts';
-import { Problem, Sheet } from './parts.tsx';
+import { parseTyped, toBody } from './kinds.ts';
+import { ChangeButton, Problem, Sheet } from './parts.tsx';
 import type { ActorResponse, SentStep } from './responses.ts';
 
 /** The forms that change an actor. */
@@ -15,15 +17,16 @@ type FormProps = {
   readonly text: string;
   readonly placeholder?: string;
   readonly setText: (text: string) => void;
-  readonly submit: (value: unknown) => Promise<unknown>;
+  /** Gets the text as it was typed, if it is JSON. Returns a confirmation. */
+  readonly submit: (text: string) => Promise<string>;
   readonly children?: ComponentChildren;
 };
 
 export function JsonForm({ label, verb, text, placeholder, setText, submit, children }: FormProps) {
   const action = useAction();
-  const parsed = () => {
+  const checkText = () => {
     try {
-      return fromJson(text);
+      fromJson(text);
     } catch (error) {
       throw new Error(`The ${label} must be JSON: ${messageOf(error)}`);
     }
@@ -33,7 +36,10 @@ export function JsonForm({ label, verb, text, placeholder, setText, submit, chil
       class="form"
       onSubmit={(event) => {
         event.preventDefault();
-        void action.run(async () => submit(parsed()));
+        void action.run(async (tell) => {
+          checkText();
+          tell(await submit(text));
+        });
       }}
     >
       {children}
@@ -49,9 +55,14 @@ export function JsonForm({ label, verb, text, placeholder, setText, submit, chil
         onInput={({ currentTarget }) => setText(currentTarget.value)}
       />
       <Problem text={action.problem} />
-      <button type="submit" class="main" disabled={action.isBusy || text.trim() === ''}>
-        {verb}
-      </button>
+      <div class="row">
+        <ChangeButton type="submit" class="main" disabled={action.isBusy || text.trim() === ''}>
+          {verb}
+        </ChangeButton>
+        <span class="quiet" role="status">
+          {action.note}
+        </span>
+      </div>
     </form>
   );
 }
@@ -68,6 +79,12 @@ export function Send({ path, accepts, steps }: SendProps) {
   // The latest event of a type shows which fields it needs.
   const example = (type: string) =>
     JSON.stringify(steps.findLast(({ event }) => event.type === type)?.event ?? { type });
+  const send = async (typed: string) => {
+    await change('POST', path, toBody(typed));
+    setText((current) => (current === typed ? '' : current));
+    const { type, event } = fromJson(typed) as { type?: string; event?: { type: string } };
+    return `Sent ${type ?? event?.type} at ${localTimeText(nowMs())}.`;
+  };
   return (
     <Sheet title="Send an event">
       <JsonForm
@@ -76,7 +93,7 @@ export function Send({ path, accepts, steps }: SendProps) {
         text={text}
         placeholder='Choose an event, or write {"type": …}'
         setText={setText}
-        submit={(event) => change('POST', path, event)}
+        submit={send}
       >
         <div class="row">
           {accepts.length === 0 ? <i>The current state does not accept any events.</i> : null}
@@ -100,28 +117,33 @@ export function Create({ path, id }: { readonly path: string; readonly id: strin
         verb="Create"
         text={text}
         setText={setText}
-        submit={(input) => change('PUT', path, { input })}
+        submit={(input) => change('PUT', path, toBody(`{"input":${input}}`)).then(() => 'Created.')}
       />
     </Sheet>
   );
 }
 
 export function Replace({ path, actor }: { readonly path: string; readonly actor: ActorResponse }) {
-  /** The actor as it was when the form was opened. A later step must not be overwritten. */
+  /** The actor as it was when the form was opened. A later change of its state must not be overwritten. */
   const [base, setBase] = useState<ActorResponse | null>(null);
   const [text, setText] = useState('');
   const toggle = () => {
     setBase(base === null ? actor : null);
     setText(JSON.stringify({ value: actor.value, context: actor.context }, null, 2));
   };
-  const submit = async (given: unknown) => {
+  const submit = async (typed: string) => {
+    const { value, print } = parseTyped(typed);
     // JSON lacks refs and classes. So a context that was not edited is not sent.
-    const edited = Object.entries(given ?? {}).filter(
-      ([name, part]) => !isSameText(part, base?.[name as keyof ActorResponse]),
+    const edited = Object.entries(value ?? {}).filter(
+      ([name, part]) => print(part) !== JSON.stringify(base?.[name as keyof ActorResponse]),
     );
     if (edited.length === 0) throw new Error('Edit the value or the context first.');
-    await change('POST', `${path}/replace`, Object.fromEntries(edited), base?.index);
+    // A step such as a pause leaves the state as it was.
+    const isCurrent = isSameText([actor.value, actor.context], [base?.value, base?.context]);
+    const body = toBody(print(Object.fromEntries(edited)));
+    await change('POST', `${path}/replace`, body, isCurrent ? actor.index : base?.index);
     setBase(null);
+    return 'Replaced.';
   };
   const tools = (
     <button type="button" onClick={toggle}>

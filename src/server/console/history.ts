@@ -1,5 +1,5 @@
 import type { Json } from '../../../machines/json.ts';
-import type { SentStep } from './responses.ts';
+import type { ActorResponse, SentStep } from './responses.ts';
 
 /** What the console makes of a history: the changes of the context, and a test. */
 
@@ -65,21 +65,52 @@ type Recorded = {
   readonly steps: readonly SentStep[];
   /** The history has lost its first steps. */
   readonly isTruncated: boolean;
+  /** The version of the node's machine; null without one. */
+  readonly version: string | null;
+  /** A read of the actor, at the last of the steps. */
+  readonly actor: ActorResponse;
 };
 
 /** Steps with these causes run an event, or set the state. */
 const REPLAYED: SentStep['cause'][] = ['create', 'send', 'message', 'timer', 'invocation', 'fire', 'replace'];
 
+type Replay = { readonly from?: object; readonly steps: readonly SentStep[] };
+
+/** The steps that the node's version of the machine can repeat, and the state before them. */
+function selectReplay({ steps, isTruncated, version, actor }: Recorded): Replay {
+  const stored = actor.migratedFrom ?? actor.version ?? '';
+  const isPending = stored !== (version ?? '');
+  // A step that fails does not store its migration.
+  const first = isPending
+    ? steps.findLastIndex(({ status }) => status !== 'error') + 1
+    : steps.findLastIndex(({ migratedFrom }) => migratedFrom !== undefined);
+  const before = steps[Math.max(0, first - 1)];
+  if (before === undefined || (first <= 0 && !isTruncated)) return { steps };
+  const state = { ...stateOf(before), ...(before.status === 'done' && { status: 'done' }) };
+  if (first <= 0 && !isPending) return { from: state, steps: steps.slice(1) };
+  const from = { ...state, version: isPending ? stored : steps[first]!.migratedFrom };
+  const later = steps.slice(Math.max(1, first));
+  const [next] = later;
+  if (next !== undefined && REPLAYED.includes(next.cause)) return { from, steps: later };
+  // The migration is a step of its own. Without a later step, the read shows its result.
+  const { value, context, status } = next ?? actor;
+  const isKnown = !isPending || actor.migratedFrom !== undefined;
+  const migration = { time: (next ?? before).time, cause: 'migrate', event: { type: 'actorum.migrate' } };
+  const outcome = { value, context, status: isKnown ? status : 'error' };
+  return { from, steps: [{ ...migration, ...outcome } as SentStep, ...later.slice(isPending ? 0 : 1)] };
+}
+
 /** The source of a vitest test that replays a history. Data of the actor appears only in literals, never in comments. */
-export function testOf({ type, id, files, steps, isTruncated }: Recorded): string {
+export function testOf(recorded: Recorded): string {
+  const { type, id, files } = recorded;
   const paths = (files.length === 0 ? [`${type}.ts`] : files).map(
     (file) => `./${file.replaceAll('\\', '/')}`,
   );
-  const [first] = steps;
-  const from = isTruncated && first ? `, ${literal({ from: stateOf(first) })}` : '';
+  const { from: start, steps } = selectReplay(recorded);
+  const from = start === undefined ? '' : `, ${literal({ from: start })}`;
   const lines = steps.flatMap((item, index) => {
     const { time, cause, event, value, context, status } = item;
-    if ((isTruncated && index === 0) || !REPLAYED.includes(cause)) return [];
+    if (!REPLAYED.includes(cause) && !(cause === 'migrate' && index === 0)) return [];
     // A retry has repeated this step, and the history has it again.
     if (status === 'error' && steps.slice(index + 1).some((later) => REPLAYED.includes(later.cause)))
       return [];
@@ -87,7 +118,9 @@ export function testOf({ type, id, files, steps, isTruncated }: Recorded): strin
     if (status === 'error')
       return [
         '',
-        '  // This step failed on the node. The test passes when the machine is fixed.',
+        cause === 'migrate'
+          ? '  // The node has not run this migration. The test passes if it succeeds.'
+          : '  // This step failed on the node. The test passes when the machine is fixed.',
         `  ${step};`,
       ];
     const earlier = (item.earlierEvents ?? []).map((event) => `  take(${literal({ time, cause, event })});`);

@@ -4,11 +4,11 @@ import { Drawing, Zoom } from '../../tools/ui/inspect/page/chart.tsx';
 import { drawingOf } from '../../tools/ui/inspect/page/charts.ts';
 import { tint } from '../../tools/ui/inspect/page/labels.ts';
 import { changeKey, useAction, useResponse } from './api.ts';
-import { localTimeText, spanText } from './clock.ts';
+import { localTimeText, nowMs, spanText } from './clock.ts';
 import { JsonForm } from './forms.tsx';
 import { KeyLink } from './keys.tsx';
-import { Problem, Sheet } from './parts.tsx';
-import { encoded } from './places.ts';
+import { ChangeButton, Name, Problem, Sheet, TrimmedLink } from './parts.tsx';
+import { encoded, keyLink } from './places.ts';
 import type { Register } from './responses.ts';
 
 const SHOWN_CHARACTERS = 2000;
@@ -20,21 +20,39 @@ type Lease = {
   readonly keys: readonly string[];
   readonly next: string | null;
 };
-type KeyProps = { readonly name: string; readonly register: Register };
+/** The text in the form, and the key as the user has last seen or changed it. A later write must not be overwritten. */
+type Draft = { readonly text: string; readonly seen: Register };
+type Version = Register['versions'][number];
 
 /** One key: the chart of its register, its versions, its lease, and the ways to change it. */
 export function KeyScreen({ name }: { readonly name: string }) {
   const { value: register, error } = useResponse<Register>(`registers/${encoded(name)}`);
   const action = useAction();
+  const [draft, setDraft] = useState<Draft | null>(null);
+  /** Keeps one version, or none. The draft then replaces the result. */
+  const reduceTo = async (seen: Register, kept?: Version) => {
+    const { context } = await changeKey(
+      kept ? 'PUT' : 'DELETE',
+      name,
+      seen,
+      kept && JSON.stringify(kept.value),
+    );
+    const result = {
+      chart: seen.chart,
+      state: seen.state,
+      versions: kept ? [kept] : [],
+      ...(context !== undefined && { context }),
+    };
+    setDraft((before) => before && { ...before, seen: result });
+  };
   const remove = (seen: Register) => {
-    if (confirm(`Delete the key ${name}? This cannot be undone.`))
-      void action.run(() => changeKey('DELETE', name, seen));
+    if (confirm(`Delete the key ${name}? This cannot be undone.`)) void action.run(() => reduceTo(seen));
   };
   return (
     <>
       <div class="row heading">
         <h1>
-          <a href="#/keys">Keys</a> <i>/</i> <bdi>{name}</bdi>
+          <a href="#/keys">Keys</a> <i>/</i> <Name text={name} />
         </h1>
         {register ? (
           <span class="tag" style={tint(register.versions.length > 1 ? 'forward' : 'soft')} data-now>
@@ -43,12 +61,13 @@ export function KeyScreen({ name }: { readonly name: string }) {
         ) : null}
         <span class="grow" />
         {register?.versions.length ? (
-          <button type="button" class="danger" disabled={action.isBusy} onClick={() => remove(register)}>
+          <ChangeButton class="danger" disabled={action.isBusy} onClick={() => remove(register)}>
             Delete
-          </button>
+          </ChangeButton>
         ) : null}
       </div>
       <Problem text={action.problem ?? (error?.status === 0 ? undefined : error?.message)} />
+      {register?.versions.length === 0 ? <TrimmedLink text={name} linkTo={keyLink} /> : null}
       {register ? (
         <div class="columns register">
           <div class="charts">
@@ -56,7 +75,7 @@ export function KeyScreen({ name }: { readonly name: string }) {
             {register.lease ? <LitChart chart="lease" state="granted" /> : null}
           </div>
           <div>
-            <Versions name={name} register={register} />
+            <Versions versions={register.versions} keep={(version) => reduceTo(register, version)} />
             {register.lease === 'hidden' ? (
               <Sheet title="Lease" name="lease">
                 <p class="empty">
@@ -67,7 +86,7 @@ export function KeyScreen({ name }: { readonly name: string }) {
             ) : (
               <>
                 {register.lease ? <LeaseDetails name={name} id={register.lease} /> : null}
-                <Editor name={name} register={register} />
+                <Editor {...{ name, register, draft, setDraft }} />
               </>
             )}
           </div>
@@ -120,8 +139,12 @@ function introduceKeys(count: number, hasMore: boolean): string {
   return count === 0 ? 'It has no other keys.' : `It has ${counted(count, 'other key')}:`;
 }
 
-function Versions({ name, register }: KeyProps) {
-  const { versions } = register;
+type VersionsProps = {
+  readonly versions: readonly Version[];
+  readonly keep: (version: Version) => Promise<void>;
+};
+
+function Versions({ versions, keep }: VersionsProps) {
   const action = useAction();
   const isConflict = versions.length > 1;
   return (
@@ -133,13 +156,9 @@ function Versions({ name, register }: KeyProps) {
           <li key={describeWrite(version).join()}>
             <pre>{truncated(JSON.stringify(version.value), SHOWN_CHARACTERS)}</pre>
             {isConflict ? (
-              <button
-                type="button"
-                disabled={action.isBusy}
-                onClick={() => action.run(() => changeKey('PUT', name, register, version.value))}
-              >
+              <ChangeButton disabled={action.isBusy} onClick={() => action.run(() => keep(version))}>
                 Keep only this
-              </button>
+              </ChangeButton>
             ) : null}
             <div class="row">
               {describeWrite(version).map((text) => (
@@ -156,29 +175,35 @@ function Versions({ name, register }: KeyProps) {
 }
 
 /** The entries of a version's vector, or its timestamp, or its index. */
-function describeWrite(version: Register['versions'][number]): string[] {
+function describeWrite(version: Version): string[] {
   if ('index' in version) return [`written at index ${formatNumber(version.index)}`];
   if ('ts' in version) return [`written at ${localTimeText(1000 * version.ts)}`];
   return Object.entries(version.vector).map(([actor, count]) => `${actor}: ${count}`);
 }
 
-function Editor({ name, register }: KeyProps) {
-  /** The text, and the key as it was when the editing began. A later write must not be overwritten. */
-  const [draft, setDraft] = useState<{ readonly text: string; readonly seen: Register } | null>(null);
+type EditorProps = {
+  readonly name: string;
+  readonly register: Register;
+  readonly draft: Draft | null;
+  readonly setDraft: (draft: Draft | null) => void;
+};
+
+function Editor({ name, register, draft, setDraft }: EditorProps) {
   const seen = draft?.seen ?? register;
   const values = seen.versions.map(({ value }) => value);
   const isConflict = values.length > 1;
   const text = draft?.text ?? JSON.stringify(isConflict ? values : (values[0] ?? null), null, 2);
-  const write = async (value: unknown) => {
+  const write = async (typed: string) => {
     if (isConflict && draft === null)
       throw new Error('These are all the siblings. Merge them into a single value that replaces them.');
     try {
-      await changeKey('PUT', name, seen, value);
+      await changeKey('PUT', name, seen, typed);
     } catch (error) {
       if ((error as { readonly status?: number }).status !== 412) throw error;
       throw new Error('Another client has changed this key. Press Discard to start from its new value.');
     }
     setDraft(null);
+    return `Written at ${localTimeText(nowMs())}.`;
   };
   const discard = (
     <button type="button" hidden={draft === null} onClick={() => setDraft(null)}>

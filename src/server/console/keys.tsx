@@ -1,10 +1,9 @@
-import { useState } from 'preact/hooks';
 import type { Json } from '../../../machines/json.ts';
 import { encodeParameter } from '../../client/reads.ts';
 import { counted, truncated } from '../../core/util/format.ts';
 import { tint } from '../../tools/ui/inspect/page/labels.ts';
 import { useResponse } from './api.ts';
-import { Pages, Problem, Sheet } from './parts.tsx';
+import { Name, Pages, Problem, Sheet, usePlaceState } from './parts.tsx';
 import { encoded, keyLink } from './places.ts';
 import type { Health, ListPage } from './responses.ts';
 
@@ -17,9 +16,9 @@ type Item = { readonly key: string; readonly value?: Json; readonly values?: rea
 
 /** The keys with a prefix, page by page. */
 export function KeysScreen({ health: { node, mode } }: { readonly health: Health }) {
-  const [prefix, setPrefix] = useState('');
-  const [afters, setAfters] = useState<readonly string[]>([]);
-  const [onlyConflicts, setOnlyConflicts] = useState(false);
+  const [prefix, setPrefix] = usePlaceState('prefix', '');
+  const [afters, setAfters] = usePlaceState<readonly string[]>('afters', []);
+  const [onlyConflicts, setOnlyConflicts] = usePlaceState('onlyConflicts', false);
   const filter = onlyConflicts ? '&conflicts=true' : '';
   const path = `kv?prefix=${encoded(prefix)}${filter}&limit=${PAGE_SIZE}&after=${encodeParameter(afters.at(-1) ?? '')}`;
   const { value: page, error } = useResponse<ListPage<Item, string>>(path, POLL_MS);
@@ -34,6 +33,7 @@ export function KeysScreen({ health: { node, mode } }: { readonly health: Health
       {mode === 'vv' ? (
         <select
           aria-label="selection"
+          value={onlyConflicts ? 'conflicts' : 'all'}
           onChange={({ currentTarget }) => {
             setOnlyConflicts(currentTarget.value === 'conflicts');
             setAfters([]);
@@ -101,5 +101,9 @@ function Row({ item: { key, value = null, values = [value] } }: { readonly item:
 
 export function KeyLink({ name }: { readonly name: string }) {
   if (/\p{Surrogate}/u.test(name)) return <span title="This key is not UTF-8">{encodeParameter(name)}</span>;
-  return <a href={keyLink(name)}>{name}</a>;
+  return (
+    <a href={keyLink(name)}>
+      <Name text={name} />
+    </a>
+  );
 }

@@ -1,4 +1,4 @@
-import type { Json } from '../../../machines/json.ts';
+import { fromJson, type Json } from '../../../machines/json.ts';
 import { isBinaryKind } from '../../client/wire/bytes.ts';
 import type { Types } from '../../client/wire/rich-json.ts';
 
@@ -31,8 +31,32 @@ export function inlineTypeTags<T extends object>(rich: T): T {
   return (kinds.size === 0 ? fields : visit(fields, [])) as T;
 }
 
+const STRING_OR_NUMBER = /"[^"\\]*(?:\\.[^"\\]*)*"|-?\d[\d.eE+-]*/g;
+
+function replaceNumbers(text: string, replace: (literal: string) => string): string {
+  return text.replace(STRING_OR_NUMBER, (token) => (token.startsWith('"') ? token : replace(token)));
+}
+
+/**
+ * Parses valid JSON without rounding its numbers: each becomes a placeholder.
+ * @returns the value, and a function that turns it or a part of it into JSON with the numbers as they were typed
+ */
+export function parseTyped(text: string): { readonly value: Json; readonly print: (part: Json) => string } {
+  const literals: string[] = [];
+  return {
+    value: fromJson(replaceNumbers(text, (literal) => String(literals.push(literal) - 1))) as Json,
+    print: (part) => replaceNumbers(JSON.stringify(part), (position) => literals[Number(position)]!),
+  };
+}
+
+/** Turns valid JSON with type tags into the body of a request. */
+export function toBody(text: string): string {
+  const { value, print } = parseTyped(text);
+  return print(extractTypeTags(value));
+}
+
 /** The reverse of `inlineTypeTags`. */
-export function extractTypeTags(given: Json): Json {
+function extractTypeTags(given: Json): Json {
   const $types: string[][] = [];
   const visit = (value: Json, path: readonly string[]): Json => {
     const [first, ...others] = typeof value === 'object' && value !== null ? Object.entries(value) : [];

@@ -3,11 +3,21 @@ import type { BulkResult, ListItem } from '../../client/wire/actor-lists.ts';
 import type { StateValue } from '../../core/trace/format.ts';
 import { counted } from '../../core/util/format.ts';
 import { durationOf } from '../util/duration.ts';
-import { change, useAction, useResponse } from './api.ts';
+import { actorPathOf, change, request, useAction, useResponse } from './api.ts';
 import { ageText, spanText } from './clock.ts';
-import { Pages, Problem, Sheet, STATUS_TEXTS, Status, statesText } from './parts.tsx';
-import { actorLink, type ListFilter, listLink, listPath } from './places.ts';
-import type { Chart, ListPage } from './responses.ts';
+import {
+  ChangeButton,
+  Name,
+  Pages,
+  Problem,
+  Sheet,
+  STATUS_TEXTS,
+  Status,
+  statesText,
+  usePlaceState,
+} from './parts.tsx';
+import { actorLink, isAddressable, type ListFilter, listLink, listPath } from './places.ts';
+import type { ActorResponse, Chart, ListPage } from './responses.ts';
 
 const PAGE_SIZE = 20;
 const STATUSES = [['', 'any status'], ...STATUS_TEXTS];
@@ -17,7 +27,7 @@ type ListProps = { readonly chart: Chart; readonly filter: ListFilter };
 /** One page of the actors that match a filter. */
 export function List({ chart, filter }: ListProps) {
   const { type } = chart;
-  const [afters, setAfters] = useState<readonly string[]>([]);
+  const [afters, setAfters] = usePlaceState<readonly string[]>('afters', []);
   const path = listPath(type, { ...filter, limit: String(PAGE_SIZE), after: afters.at(-1) ?? '' });
   const { value: page, error } = useResponse<ListPage<ListItem<StateValue>, string>>(path);
   const action = useAction();
@@ -48,14 +58,13 @@ export function List({ chart, filter }: ListProps) {
         ))}
       </select>
       {status === 'error' && page?.items.length ? (
-        <button
-          type="button"
+        <ChangeButton
           class="main"
           disabled={action.isBusy}
           onClick={() => action.run((tell) => retryAll(type, filter, tell))}
         >
           Retry all
-        </button>
+        </ChangeButton>
       ) : null}
     </>
   );
@@ -79,11 +88,8 @@ export function List({ chart, filter }: ListProps) {
 }
 
 /** The actors of a page. A click on the value of an indexed field adds it to the filter. */
-function Rows({
-  chart: { type, indexes },
-  filter,
-  items,
-}: ListProps & { readonly items: readonly ListItem<StateValue>[] }) {
+function Rows({ chart, filter, items }: ListProps & { readonly items: readonly ListItem<StateValue>[] }) {
+  const { type, indexes } = chart;
   const hasVersions = items.some(({ version }) => version !== null);
   const formatField = (name: string, { fields }: ListItem<StateValue>) => {
     const text = Object.hasOwn(fields, name) ? String(fields[name]) : '';
@@ -118,12 +124,14 @@ function Rows({
           {items.map((actor) => (
             <tr key={actor.id}>
               <td>
-                <a href={actorLink(type, actor.id)}>{actor.id}</a>
+                <a href={actorLink(type, actor.id)}>
+                  <Name text={actor.id} />
+                </a>
               </td>
               {indexes.map((name) => formatField(name, actor))}
               <td>{statesText(actor.value)}</td>
               <td>
-                <Status status={actor.status} isRetrying={actor.retrying === true} />
+                <RowStatus chart={chart} item={actor} />
               </td>
               {hasVersions ? <td>{actor.version}</td> : null}
               <td class="number quiet">{ageText(actor.since)}</td>
@@ -133,6 +141,33 @@ function Rows({
       </table>
     </div>
   );
+}
+
+/** A list has the stored status. Only a read tells whether this code can load the actor. */
+function RowStatus({ chart, item }: { readonly chart: Chart; readonly item: ListItem<StateValue> }) {
+  const isIncompatible = useIncompatibility(chart, item);
+  return isIncompatible ? (
+    <Status status="incompatible" isRetrying={false} />
+  ) : (
+    <Status status={item.status} isRetrying={item.retrying === true} />
+  );
+}
+
+function useIncompatibility({ type, hash, version }: Chart, item: ListItem<StateValue>): boolean {
+  const { id } = item;
+  const [isIncompatible, setIncompatible] = useState(false);
+  // Only a deploy makes an actor incompatible. One that is gets read with each poll of the list.
+  useEffect(() => {
+    if (!isAddressable(id)) return;
+    const controller = new AbortController();
+    request<ActorResponse>(actorPathOf(type, id), { signal: controller.signal }).then(
+      ({ incompatible }) => setIncompatible(incompatible === true),
+      // A client may be allowed to list an actor, but not to read it.
+      () => {},
+    );
+    return () => controller.abort();
+  }, [hash, version, isIncompatible && item]);
+  return isIncompatible;
 }
 
 function describeFilter(name: string, text: string): string {
@@ -146,7 +181,7 @@ async function retryAll(type: string, filter: ListFilter, tell: (note: string) =
   type Result = BulkResult & { readonly next: string | null };
   let [changed, refused, reason] = [0, 0, ''];
   for (let after: string | null = ''; after !== null; ) {
-    const result: Result = await change('POST', listPath(type, { ...filter, after }), { action: 'retry' });
+    const result: Result = await change('POST', listPath(type, { ...filter, after }), '{"action":"retry"}');
     changed += result.changed;
     refused += result.refused.length;
     reason ||= result.refused[0]?.text ?? '';

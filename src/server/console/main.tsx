@@ -10,7 +10,7 @@ import { KeyScreen } from './key.tsx';
 import { KeysScreen } from './keys.tsx';
 import { List } from './list.tsx';
 import { Problem } from './parts.tsx';
-import { listLink, type Place, placeOf, RETRYING } from './places.ts';
+import { isAddressable, listLink, type Place, placeOf, RETRYING } from './places.ts';
 import type { Charts, Health } from './responses.ts';
 import { type Sum, Type } from './type.tsx';
 
@@ -73,7 +73,7 @@ function Console() {
       <main class="app">
         {codeProblem.value === null ? null : (
           <div class="problem" role="alert">
-            <b>The saved code suspended to load. The previous code is still running.</b>
+            <b>The saved code failed to load. The previous code is still running.</b>
             <pre>{codeProblem.value}</pre>
           </div>
         )}
@@ -86,7 +86,9 @@ function Console() {
             text={error && `Offline: ${error.message}. Showing the last known data while reconnecting.`}
           />
         )}
-        {charts ? <Screen place={place} charts={charts} health={health} /> : null}
+        {charts ? (
+          <Screen place={place} charts={charts} health={health} isLive={error === undefined} />
+        ) : null}
       </main>
     </>
   );
@@ -99,9 +101,22 @@ const TABS = [
   { name: 'Cluster', link: '#/cluster', screens: ['cluster'], notIn: null },
 ];
 
-type ScreenProps = { readonly place: Place; readonly charts: Charts; readonly health: Health | undefined };
+type ScreenProps = {
+  readonly place: Place;
+  readonly charts: Charts;
+  readonly health: Health | undefined;
+  readonly isLive: boolean;
+};
 
-function Screen({ place, charts, health }: ScreenProps) {
+function Screen({ place, charts, health, isLive }: ScreenProps) {
+  const name = 'id' in place ? place.id : 'key' in place ? place.key : '';
+  if (!isAddressable(name))
+    return (
+      <Problem
+        text={`A browser cannot open "${name}", because it removes that name from a URL. Use curl --path-as-is.`}
+      />
+    );
+  if (place.screen === 'cluster' && !isLive) return <h1>The health of the cluster is unknown.</h1>;
   if (place.screen === 'cluster') return health ? <ClusterScreen health={health} /> : null;
   if (place.screen === 'keys') return health ? <KeysScreen health={health} /> : null;
   if (place.screen === 'key') return <KeyScreen key={place.key} name={place.key} />;
@@ -176,12 +191,18 @@ function Actors({ place, charts: { items, files } }: { readonly place: Place; re
 
 /** All types in one sentence, so that no failure is hidden below the first screen. */
 function Headline({ sums, types }: { readonly sums: readonly Sum[]; readonly types: number }) {
-  const add = (name: 'total' | 'suspended' | 'retrying') => sums.reduce((all, sum) => all + sum[name], 0);
+  const add = (name: 'total' | 'suspended' | 'retrying' | 'incompatible' | 'unmigrated') =>
+    sums.reduce((all, sum) => all + sum[name], 0);
   const troubles = [
     add('suspended') === 0 ? [] : `${counted(add('suspended'), 'is', 'are')} suspended`,
     add('retrying') === 0 ? [] : `${counted(add('retrying'), 'is', 'are')} retrying`,
+    add('incompatible') === 0 ? [] : `${counted(add('incompatible'), 'is', 'are')} incompatible`,
+    add('unmigrated') === 0 ? [] : `${counted(add('unmigrated'), 'needs', 'need')} a migration`,
   ].flat();
-  const verdict = add('total') === 0 ? '' : `; ${troubles.join(', ') || 'none suspended or retrying'}`;
+  const verdict =
+    add('total') === 0 || sums.some(({ isStale }) => isStale)
+      ? ''
+      : `; ${troubles.join(', ') || 'none suspended or retrying'}`;
   return (
     <div class="row heading">
       <h1>{sums.length < types ? 'Counting …' : `${counted(add('total'), 'actor')}${verdict}.`}</h1>

@@ -1,4 +1,4 @@
-import type { ComponentChildren } from 'preact';
+import type { ButtonHTMLAttributes, ComponentChildren } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
 import type { ChartModel } from '../../core/runtime/introspection/model.ts';
 import type { StateValue } from '../../core/trace/format.ts';
@@ -40,6 +40,61 @@ export function Problem({ text }: { readonly text: string | undefined }) {
   );
 }
 
+/**
+ * A button that changes data. It ignores the second click of a double click, which may come after the change has ended
+ * and has put another button in its place.
+ */
+export function ChangeButton({ onClick, ...props }: ButtonHTMLAttributes<HTMLButtonElement>) {
+  return (
+    <button
+      type="button"
+      {...props}
+      onClick={(event) => (event.detail > 1 ? event.preventDefault() : onClick?.(event))}
+    />
+  );
+}
+
+/** White space at an end, repeated, or other than a space, and characters that have no shape. */
+const INVISIBLE = /^ | $| {2}|(?! )[\p{C}\p{Z}]/gu;
+
+/** An id or a key. One with invisible characters is shown as a string literal. */
+export function Name({ text }: { readonly text: string }) {
+  if (text.search(INVISIBLE) < 0) return <bdi>{text}</bdi>;
+  const toEscape = (character: string) => `\\u{${character.codePointAt(0)!.toString(16)}}`;
+  return <bdi class="literal">{JSON.stringify(text).replace(/(?! )[\p{C}\p{Z}]/gu, toEscape)}</bdi>;
+}
+
+/** Offers the name without the white space around it, for one that does not exist. */
+export function TrimmedLink({
+  text,
+  linkTo,
+}: {
+  readonly text: string;
+  readonly linkTo: (name: string) => string;
+}) {
+  const trimmed = text.trim();
+  if (trimmed === text || trimmed === '') return null;
+  return (
+    <p class="problem" role="alert">
+      This name begins or ends with white space. Did you mean{' '}
+      <a href={linkTo(trimmed)}>
+        <Name text={trimmed} />
+      </a>
+      ?
+    </p>
+  );
+}
+
+/** A state that belongs to the current entry of the browser's history, so that Back and a reload restore it. */
+export function usePlaceState<T>(name: string, initial: T): readonly [T, (value: T) => void] {
+  const [value, setValue] = useState<T>(history.state?.[name] ?? initial);
+  const keep = (next: T) => {
+    setValue(next);
+    history.replaceState({ ...history.state, [name]: next }, '');
+  };
+  return [value, keep];
+}
+
 type PagesProps = {
   /** Where the pages up to this one begin. */
   readonly afters: readonly string[];
@@ -61,7 +116,9 @@ export function Pages({ afters, next, setAfters }: PagesProps) {
   );
 }
 
-const COLOURS = new Map(Object.entries({ active: 'good', error: 'lost', paused: 'paused' }));
+const COLOURS = new Map(
+  Object.entries({ active: 'good', error: 'lost', incompatible: 'lost', paused: 'paused' }),
+);
 
 /** The console's words for the statuses. Many machines have a state "active", so the status has another word. */
 export const STATUS_TEXTS: ReadonlyMap<string, string> = new Map(

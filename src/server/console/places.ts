@@ -26,6 +26,11 @@ export function placeOf(hash: string): Place {
   return { screen: 'list', type: decoded(type), filter: Object.fromEntries(given) };
 }
 
+/** Whether an id or a key can be part of a path. A browser removes `.` and `..`, even if they are encoded. */
+export function isAddressable(name: string): boolean {
+  return name !== '.' && name !== '..';
+}
+
 export function actorLink(type: string, id: string): string {
   return `#/actors/${encoded(type)}/${encoded(id)}`;
 }

@@ -18,13 +18,18 @@ export type StateGroup = CountGroup<StateValue>;
 export type ListPage<Item, Next> = { readonly items: readonly Item[]; readonly next: Next | null };
 
 type Snapshot = SentSnapshot & { readonly output: Json };
-export type SentStep = Snapshot & SentCause;
+/** The earlier version, or an empty text for none, if this step or read has migrated the actor. */
+type Migration = { readonly migratedFrom?: string };
+export type SentStep = Snapshot & SentCause & Migration;
 
 /** The dead letters of an actor. Both fields are left out without any. */
 export type DeadLetterFields = Pick<SentExplanation, 'deadLetters' | 'deadLetterCount'>;
 
 export type ActorResponse = Snapshot &
-  SentExplanation & {
+  SentExplanation &
+  Migration & {
+    /** The code cannot load the actor. Its status is then `error`. */
+    readonly incompatible?: true;
     readonly accepts: readonly string[];
     readonly children: readonly {
       id: string;

@@ -8,7 +8,7 @@ import { localTimeText } from './clock.ts';
 import { changesOf, pathText, testOf, type ValueChange } from './history.ts';
 import { inlineTypeTags } from './kinds.ts';
 import { Problem, Sheet, statesText } from './parts.tsx';
-import type { ListPage, SentStep } from './responses.ts';
+import type { ActorResponse, Chart, ListPage, SentStep } from './responses.ts';
 
 /** The history of an actor. */
 
@@ -43,7 +43,7 @@ export async function withLaterSteps(path: string, known: readonly ShownStep[], 
 }
 
 type StepsProps = {
-  readonly type: string;
+  readonly chart: Chart;
   readonly id: string;
   readonly files: readonly string[];
   readonly steps: readonly ShownStep[];
@@ -102,6 +102,13 @@ export function Steps(props: StepsProps) {
                 <time>{localTimeText(step.time)}</time>
                 <span>
                   <b>{eventTypeText(step.event.type).replace(/^actorum\./, '')}</b> <i>{sourceText(step)}</i>
+                  {step.migratedFrom === undefined ? null : (
+                    <i>
+                      {' '}
+                      with the migration from{' '}
+                      {step.migratedFrom === '' ? 'no version' : `version ${step.migratedFrom}`}
+                    </i>
+                  )}
                 </span>
                 <span>{outcomeText(step)}</span>
                 <i>{[...new Set(step.changes.map(({ path }) => path[0]))].join(', ')}</i>
@@ -161,15 +168,18 @@ function Changes({ step: { event, changes, status, output } }: { readonly step: 
   );
 }
 
-async function download({ type, id, files }: StepsProps): Promise<void> {
+async function download({ chart: { type, version }, id, files }: StepsProps): Promise<void> {
+  const actor = await request<ActorResponse>(actorPathOf(type, id), RICH);
   let steps: SentStep[] = [];
   let isTruncated = false;
   for await (const { items, truncated } of pagesOf(actorPathOf(type, id), 0, RICH)) {
     if (truncated) [steps, isTruncated] = [[], true];
-    steps.push(...items);
+    steps.push(...items.filter(({ index }) => index <= actor.index));
   }
   const link = document.createElement('a');
-  link.href = URL.createObjectURL(new Blob([testOf({ type, id, files, steps, isTruncated })]));
+  link.href = URL.createObjectURL(
+    new Blob([testOf({ type, id, files, steps, isTruncated, version, actor })]),
+  );
   link.download = `${`${type}-${id}`.replace(/[^\w-]+/g, '_').slice(0, 80)}.test.ts`;
   link.click();
   URL.revokeObjectURL(link.href);

@@ -6,13 +6,13 @@ import { Drawing, Zoom } from '../../tools/ui/inspect/page/chart.tsx';
 import { tint } from '../../tools/ui/inspect/page/labels.ts';
 import { useResponse } from './api.ts';
 import { ageText, nowMs, spanText } from './clock.ts';
-import { type Count, countsOf, NO_ACTORS } from './counts.ts';
+import { type Count, countMisfits, countsOf, type Misfits, NO_ACTORS } from './counts.ts';
 import { type Drawn, Problem, useDrawing } from './parts.tsx';
 import { actorLink, type ListFilter, listLink, listPath, RETRYING } from './places.ts';
 import type { Chart, StateGroup } from './responses.ts';
 
 /** The count of a whole type. */
-export type Sum = Count & { readonly type: string };
+export type Sum = Count & Misfits & { readonly type: string; readonly isStale: boolean };
 
 type TypeProps = {
   readonly chart: Chart;
@@ -35,7 +35,11 @@ export function Type(props: TypeProps) {
   const [zoom, setZoom] = useState(1);
   const counts = useMemo(() => countsOf(value?.groups ?? []), [value]);
   const all = counts.get('') ?? NO_ACTORS;
-  useEffect(() => value && props.onCounted?.({ ...all, type }), [value]);
+  const misfits = drawn
+    ? countMisfits(value?.groups ?? [], drawn.model, version)
+    : { incompatible: 0, unmigrated: 0 };
+  const isStale = error !== undefined || (drawn ?? problem) === undefined;
+  useEffect(() => value && props.onCounted?.({ ...all, ...misfits, type, isStale }), [value, drawn, isStale]);
   const tag = (count: number, text: string, status: string, colour: string) =>
     count === 0 ? null : (
       <a class="tag" style={tint(colour)} href={listLink(type, { status })}>
@@ -50,10 +54,11 @@ export function Type(props: TypeProps) {
         </h2>
         {version === null ? null : <span class="quiet">version {version}</span>}
         <span class="total">{value === undefined ? '' : counted(all.total, 'actor')}</span>
-        {all.suspended + all.retrying + all.paused + all.done === 0 ? null : (
+        {all.suspended + all.retrying + all.paused + all.done + misfits.incompatible === 0 ? null : (
           <span class="quiet">of which</span>
         )}
         {tag(all.suspended, 'suspended', 'error', 'lost')}
+        {tag(misfits.incompatible, 'incompatible', '', 'lost')}
         {all.retrying === 0 ? null : (
           <a class="tag retrying" href={listLink(type, RETRYING)}>
             {formatNumber(all.retrying)} retrying

@@ -6,7 +6,7 @@ import { eventTypeText } from '../../tools/ui/inspect/page/labels.ts';
 import { change, useAction } from './api.ts';
 import { ageText, localTimeText, nowMs, spanText } from './clock.ts';
 import { fieldsOf } from './history.ts';
-import { Problem, Sheet, statesText } from './parts.tsx';
+import { ChangeButton, Problem, Sheet, statesText } from './parts.tsx';
 import type { ActorResponse, DeadLetterFields } from './responses.ts';
 
 /** An actor can have 10,000 timers and children. */
@@ -28,14 +28,14 @@ export function DeadLetters({
   const shown = deadLetters.slice(0, MAX_LETTERS);
   const discard = () => {
     if (confirm(`Discard ${counted(count, 'dead letter')}? This cannot be undone.`))
-      void action.run(() => change('POST', `${path}/discard`, {}));
+      void action.run(() => change('POST', `${path}/discard`, '{}'));
   };
   const tools = (
     <>
       <span class="quiet">{count > shown.length ? `the first ${shown.length} of ${count}` : count}</span>
-      <button type="button" class="danger" disabled={action.isBusy} onClick={discard}>
+      <ChangeButton class="danger" disabled={action.isBusy} onClick={discard}>
         Discard
-      </button>
+      </ChangeButton>
     </>
   );
   return (
@@ -106,13 +106,14 @@ export function Work({ path, actor }: { readonly path: string; readonly actor: A
                   {due > nowMs() ? `in ${spanText(due - nowMs())}` : `overdue by ${ageText(due)}`}
                 </i>
               </span>
-              <button
-                type="button"
+              <ChangeButton
                 disabled={action.isBusy || actor.status !== 'active'}
-                onClick={() => action.run(() => change('POST', `${path}/fire`, { timer: key }))}
+                onClick={() =>
+                  action.run(() => change('POST', `${path}/fire`, JSON.stringify({ timer: key })))
+                }
               >
                 Fire now
-              </button>
+              </ChangeButton>
             </li>
           ))}
         </ul>

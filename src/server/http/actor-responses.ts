@@ -99,7 +99,19 @@ export function describeState(machine: AnyStateMachine, value: Json): State {
 }
 
 /** The snapshot fields that cannot reveal the context. A client with limited access sees only these by default. */
-const PUBLIC_FIELDS = ['index', 'time', 'cause', 'ignored', 'value', 'status', 'accepts', 'version', 'since'];
+const PUBLIC_FIELDS = [
+  'index',
+  'time',
+  'cause',
+  'ignored',
+  'value',
+  'status',
+  'accepts',
+  'version',
+  'migratedFrom',
+  'incompatible',
+  'since',
+];
 const HIDDEN_ERROR = 'the actor is suspended';
 
 /** A snapshot before it is redacted. Which fields it has depends on whether it is a read, a write or a history entry. */

@@ -157,6 +157,8 @@ export const COMPONENTS = {
     accepts: NAMES,
     emitted: EMITTED,
     version: orNull(TEXT),
+    migratedFrom: TEXT,
+    incompatible: FLAG,
     since: orNull(NUMBER),
     timers: listOf(fields({ key: TEXT, event: orNull(TEXT), due: NUMBER }, { child: TEXT })),
     children: listOf(
@@ -248,6 +250,7 @@ export const OPERATIONS: RouteOperations = {
             event: named('Event'),
             earlierEvents: listOf(named('Event')),
             from: TEXT,
+            migratedFrom: TEXT,
           },
         ),
         INDEX,

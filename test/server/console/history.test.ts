@@ -1,9 +1,9 @@
-import { transformSync } from 'esbuild';
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { assign, createMachine } from 'xstate';
 import type { Json } from '../../../machines/json.ts';
 import { RICH_JSON } from '../../../src/client/wire/rich-json.ts';
+import type { Migrate } from '../../../src/server/actors/model/migration.ts';
 import { countsOf } from '../../../src/server/console/counts.ts';
 import { changesOf, pathText, testOf } from '../../../src/server/console/history.ts';
 import { actorLink, listLink, placeOf } from '../../../src/server/console/places.ts';
@@ -11,24 +11,12 @@ import type { SentStep } from '../../../src/server/console/responses.ts';
 import { replayHistory } from '../../../src/server/testing/scenario/replay-history.ts';
 import { ignoreStalls } from '../../support/stalls.ts';
 import { ownNodes } from '../own-nodes.ts';
+import { runTest } from './downloaded-test.ts';
 import { parcelFixture } from './parcel.ts';
 
 ignoreStalls();
 
 const PATIENT = { timeout: 60_000, interval: 10 };
-
-/** Runs the source of a downloaded test. */
-function run(source: string, machines: object): void {
-  const vitest = { it: (_: string, test: () => void) => test(), expect };
-  const modules: Record<string, object> = {
-    vitest,
-    'actorum/testing': { replayHistory },
-    './parcel.ts': machines,
-  };
-  new Function('require', transformSync(source, { loader: 'ts', format: 'cjs' }).code)(
-    (name: string) => modules[name],
-  );
-}
 
 it('makes tests that replay a history without its invocations, and fail where the machine differs', async () => {
   const { world, parcel } = parcelFixture();
@@ -45,6 +33,8 @@ it('makes tests that replay a history without its invocations, and fail where th
       files: [],
       steps: (await steps()).slice(skipped),
       isTruncated: skipped > 0,
+      version: null,
+      actor: await actor(),
     });
 
   world.isBroken = true;
@@ -53,9 +43,9 @@ it('makes tests that replay a history without its invocations, and fail where th
   await ask('POST', path, { type: 'BOOK' });
   await expect.poll(actor, PATIENT).toMatchObject({ status: 'error' });
   const failed = await test();
-  expect(() => run(failed, { parcel })).toThrow('a planted bug');
+  expect(() => runTest(failed, { parcel })).toThrow('a planted bug');
   world.isBroken = false;
-  run(failed, { parcel });
+  runTest(failed, { parcel });
 
   await ask('POST', `${path}/retry`, {});
   await expect.poll(actor, PATIENT).toMatchObject({ children: [{ id: 'courier', value: 'driving' }] });
@@ -65,13 +55,77 @@ it('makes tests that replay a history without its invocations, and fail where th
   expect((await steps()).map(({ value }) => value).slice(-3)).toEqual(['lost', 'lost', 'closed']);
   const { calls } = world;
   const whole = await test();
-  run(whole, { parcel });
+  runTest(whole, { parcel });
   // The history begins within a state whose timer, or whose promise, has started before.
-  run(await test((await steps()).length - 2), { parcel });
-  run(await test(2), { parcel });
+  runTest(await test((await steps()).length - 2), { parcel });
+  runTest(await test(2), { parcel });
   expect(world.calls).toBe(calls);
-  expect(() => run(whole.replace('value: "lost"', 'value: "new"'), { parcel })).toThrow('expected');
-  expect(() => run(whole, {})).toThrow('there is no machine "parcel"');
+  expect(() => runTest(whole.replace('value: "lost"', 'value: "new"'), { parcel })).toThrow('expected');
+  expect(() => runTest(whole, {})).toThrow('there is no machine "parcel"');
+});
+
+it('makes tests that begin with the latest migration, wherever it is in the history', async () => {
+  const build = (version: number) =>
+    createMachine({
+      id: 'parcel',
+      ...(version > 0 && { version: String(version) }),
+      meta:
+        version > 0
+          ? { migrate: Object.fromEntries(['', '1'].slice(0, version).map((from) => [from, migrate])) }
+          : {},
+      context: { count: 0, migrations: 0 },
+      initial: `open${version}`,
+      states: {
+        [`open${version}`]: {
+          after: { 86400000: 'closed' },
+          on: {
+            ADD: { actions: assign({ count: ({ context }) => context.count + 1 + version }) },
+            END: 'closed',
+          },
+        },
+        closed: { type: 'final' },
+      },
+    });
+  const migrate: Migrate = ({ value, context, version }) => ({
+    value: value === 'closed' ? value : `open${Number(version) + 1}`,
+    context: { ...context, migrations: context.migrations + 1 },
+  });
+  const { ask, restart } = await ownNodes({ parcel: build(0) });
+  const act = (id: string, move: string) =>
+    /^[A-Z]/.test(move)
+      ? ask('POST', `/actors/parcel/${id}`, { type: move })
+      : ask('POST', `/actors/parcel/${id}/${move}`, {});
+  // The moves under each of the three versions.
+  const lives = [
+    'ADD//',
+    'ADD/ADD/',
+    'ADD//ADD ADD',
+    'ADD/ADD/ADD',
+    'ADD//migrate ADD',
+    'ADD//fire',
+    'END//',
+    'ADD pause//',
+    'ADD pause//resume ADD',
+    'ADD//pause',
+    '//ADD',
+  ];
+  for (const version of [0, 1, 2]) {
+    if (version > 0) await restart({ parcel: build(version) });
+    for (const [id, life] of lives.entries())
+      for (const move of life.split('/')[version]!.split(' ').filter(Boolean))
+        expect(await act(String(id), move), `${life} ${move}`).toMatchObject({ status: 200 });
+  }
+  for (const [id, life] of lives.entries()) {
+    const read = async (path: string) => (await ask('GET', `/actors/parcel/${id}${path}`)).body;
+    const recorded = { type: 'parcel', id: String(id), files: [], version: '2', actor: await read('') };
+    const { items } = await read('/history');
+    for (const skipped of items.keys()) {
+      const source = testOf({ ...recorded, steps: items.slice(skipped), isTruncated: skipped > 0 });
+      expect(() => runTest(source, { parcel: build(2) }), `${life}\n${source}`).not.toThrow();
+      if (skipped === 0 && !/^ADD pause..$|pause$/.test(life))
+        expect(() => runTest(source, { parcel: build(0) }), life).toThrow();
+    }
+  }
 });
 
 it('replays every result of a shared save', () => {
@@ -83,9 +137,17 @@ it('replays every result of a shared save', () => {
     { ...result, context: { n: 2 }, earlierEvents: [result.event] },
     { ...result, context: { n: 3 } },
   ] as never;
-  const source = testOf({ type: 'parcel', id: 'a', files: [], steps, isTruncated: true });
+  const source = testOf({
+    type: 'parcel',
+    id: 'a',
+    files: [],
+    steps,
+    isTruncated: true,
+    version: null,
+    actor: {} as never,
+  });
   expect(source).toContain('n: 3');
-  run(source, { parcel });
+  runTest(source, { parcel });
 });
 
 it('replays a step at its time', () => {

@@ -52,9 +52,14 @@ describe.skipIf(executable === null)('the keys of the console', () => {
     await press('Replace 2 siblings');
     await shows('.versions pre', '"milk and tea"');
     expect((await cluster.siblings(KEY)).values.toSorted()).toEqual(['milk and tea', 'rice']);
+    await page.getByLabel('value').fill('"a merge"');
     await page.locator('.versions li', { hasText: 'rice' }).getByRole('button').click();
     await lights('siblings-register.settled');
     expect((await cluster.get(KEY)).value).toBe('rice');
+    // The draft follows the user's own action.
+    await press('Write');
+    await shows('.versions pre', '"a merge"');
+    expect((await cluster.siblings(KEY)).values).toEqual(['a merge']);
     await press('Delete');
     await lights('siblings-register.deleted');
     await page.getByRole('link', { name: 'Cluster' }).click();
@@ -89,6 +94,17 @@ describe.skipIf(executable === null)('the keys of the console', () => {
     await shows('.problem', 'Another client has changed this key');
     await press('Delete');
     await lights('linear-register.absent');
+    await press('Write');
+    await shows('.versions pre', '"tea"');
+    for (const [typed, refusal] of [
+      ['9007199254740993', 'would be rounded'],
+      ['1e999', 'must not contain'],
+    ] as const) {
+      await page.getByLabel('value').fill(typed);
+      await press('Write');
+      await shows('.problem', refusal);
+    }
+    expect((await cluster.get(KEY)).value).toBe('tea');
   });
 
   it("shows a key's lease, and a write keeps it", async () => {
@@ -104,6 +120,15 @@ describe.skipIf(executable === null)('the keys of the console', () => {
     await Promise.all(Array.from({ length: 30 }, (_, i) => cluster.put(`!${i}`, i, { lease: lease.id })));
     await shows('.lease', 'It has more than 20 keys');
     await expect.poll(() => page.locator('.lease li').count(), { timeout: 30_000 }).toBe(20);
+    await page.getByRole('link', { name: 'Keys' }).first().click();
+    await page.getByLabel('key or prefix').fill('!');
+    await press('Next');
+    await page.getByRole('link', { name: '!9' }).click();
+    await lights('linear-register.present');
+    await page.goBack();
+    await shows('.pages', 'page 2');
+    expect(await page.getByLabel('key or prefix').inputValue()).toBe('!');
+    await page.goForward();
     await lease.revoke();
     await lights('linear-register.absent');
   });

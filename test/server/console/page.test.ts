@@ -6,10 +6,13 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { Page } from 'playwright-core';
 import { beforeAll, describe, expect, it } from 'vitest';
+import { assign, createMachine } from 'xstate';
 import { type EmbeddedNode, startNode } from '../../../src/server/index.ts';
 import { findBrowser, startBrowser, watch } from '../../support/browser.ts';
 import { ignoreStalls } from '../../support/stalls.ts';
 import { STEP_TIMEOUT_MS } from '../in-process.ts';
+import { ownNodes } from '../own-nodes.ts';
+import { runTest } from './downloaded-test.ts';
 import { parcelFixture } from './parcel.ts';
 
 /** The console of a node with tokens, below a prefix. The tests share one page, and run in this order. */
@@ -27,6 +30,8 @@ describe.skipIf(executable === null)('the console', () => {
   let page: Page;
   let seen: ReturnType<typeof watch>;
   let home = '';
+  /** What the proxy does to the node's responses. */
+  const proxied = { isFrozen: false, headers: {} };
   const shows = (selector: string, text: string) =>
     expect
       .poll(async () => (await page.locator(selector).allInnerTexts()).join('|'), PATIENT)
@@ -46,8 +51,11 @@ describe.skipIf(executable === null)('the console', () => {
     const proxy = createServer((asked, answer) => {
       const { url = '', method, headers } = asked;
       if (!url.startsWith('/ops/')) return void answer.writeHead(404).end();
+      if (proxied.isFrozen) return;
       const passed = request(node.url + url.slice('/ops'.length), { method, headers, agent: false }, (got) =>
-        got.on('error', () => {}).pipe(answer.writeHead(got.statusCode!, got.headers)),
+        got
+          .on('error', () => {})
+          .pipe(answer.writeHead(got.statusCode!, { ...got.headers, ...proxied.headers })),
       );
       answer.on('close', () => passed.destroy());
       asked.pipe(passed.on('error', () => answer.destroy()));
@@ -59,7 +67,7 @@ describe.skipIf(executable === null)('the console', () => {
     await node.send('parcel', HOSTILE, { type: 'NOTE', text: HOSTILE });
     await node.send('parcel', HOSTILE, { type: 'BOOK' });
     const browser = await startBrowser(executable!);
-    page = await browser.newPage({ viewport: { width: 1440, height: 900 } });
+    page = await (await browser.newContext({ viewport: { width: 1440, height: 900 } })).newPage();
     page.setDefaultTimeout(PATIENT.timeout);
     seen = watch(page);
     // Every actor counts as long-waiting.
@@ -186,6 +194,90 @@ describe.skipIf(executable === null)('the console', () => {
     expect((await node.pause('parcel', 'p-12')).context.notes).toEqual([new Set([1]), ...context.notes]);
   });
 
+  it('sends numbers and dates as they were typed, and shows the refusal', async () => {
+    const refusals = [
+      ['9007199254740993', 'the number 9007199254740993 would be rounded'],
+      ['[{"$Date": "2026-03-02"}, 1e999]', 'must not contain'],
+      ...['garbage', 'room 1', '2026-02-31'].map((text) => [
+        `{"$Date": "${text}"}`,
+        `"${text}" is an invalid date`,
+      ]),
+    ] as const;
+    const forms = [
+      ['p-13', 'event', 'Send', '{"type": "NOTE", "text": $}'],
+      ['p-14', 'state', 'Replace', '{"context": {"notes": [$]}}'],
+      ['absent', 'input', 'Create', '{"size": $}'],
+    ] as const;
+    for (const [id, label, verb, template] of forms) {
+      await page.goto(`${home}/#/actors/parcel/${id}`);
+      await shows('h1', id);
+      if (verb === 'Replace') await press('Edit…');
+      for (const [typed, refusal] of refusals) {
+        await page.getByLabel(label).fill(template.replace('$', () => typed));
+        await press(verb);
+        await shows('.form .problem', refusal);
+      }
+    }
+  });
+
+  it('takes a double click as one, even if the change has ended in between', async () => {
+    const clickSlowlyTwice = async (name: string, ended: () => Promise<unknown>) => {
+      await press(name);
+      await ended();
+      await page.mouse.down({ clickCount: 2 });
+      await page.mouse.up({ clickCount: 2 });
+    };
+    await page.goto(`${home}/#/actors/parcel/p-13`);
+    await shows('h1', 'p-13');
+    await page.getByLabel('event').fill('{"type": "NOTE", "text": "1e999 \\" 2"}');
+    await clickSlowlyTwice('Send', () => shows('.form [role=status]', 'Sent NOTE'));
+    await press('Edit…');
+    await clickSlowlyTwice('Pause', () => shows('.heading', 'Resume'));
+    // The user's own pause does not make the open form stale.
+    await page.getByLabel('state').fill('{"value": "lost"}');
+    await press('Replace');
+    await page.waitForSelector('[data-now="lost"]');
+    expect(await page.locator('.history li b').allInnerTexts()).toEqual([
+      'replace',
+      'pause',
+      'NOTE',
+      expect.any(String),
+    ]);
+    expect((await node.resume('parcel', 'p-13')).context.notes).toEqual(['1e999 " 2']);
+  });
+
+  it('shows the white space of an id, and explains a name that no URL can hold', async () => {
+    await page.goto(`${home}/#/`);
+    await page.getByRole('searchbox').fill('p-14 ');
+    await page.keyboard.press('Enter');
+    await shows('h1', '"p-14 "');
+    await page.locator('.problem').getByRole('link', { name: 'p-14' }).click();
+    await page.waitForSelector('[data-now="new"]');
+    for (const [path, name] of [
+      ['actors/parcel/..', '..'],
+      ['keys/.', '.'],
+    ]) {
+      await page.goto(`${home}/#/${path}`);
+      await shows('.problem', `cannot open "${name}"`);
+    }
+  });
+
+  it('goes back to the page of a list that the user has left', async () => {
+    await page.goto(`${home}/#/actors/parcel`);
+    await press('Next');
+    await page.getByRole('link', { name: 'p-35' }).click();
+    await page.waitForSelector('[data-now="new"]');
+    await page.goBack();
+    await shows('.pages', 'page 2');
+    await shows('tbody a', 'p-35');
+  });
+
+  it('says that saved code has failed to load', async () => {
+    proxied.headers = { 'actorum-problem': 'SyntaxError' };
+    await shows('.problem', 'The saved code failed to load');
+    proxied.headers = {};
+  });
+
   it('finds actors by an indexed field, and shows those that retry', async () => {
     world.isDown = true;
     await node.send('parcel', 'p-20', { type: 'NOTE', text: 'fragile & 100%' });
@@ -220,12 +312,72 @@ describe.skipIf(executable === null)('the console', () => {
     await page.waitForSelector('.picture .active[data-state="parcel actor.new"]');
   });
 
+  it('goes offline when its node freezes, claims no health, and gives up a change', async () => {
+    const other = await page.context().newPage();
+    await other.goto(`${home}/#token=${ADMIN}`);
+    await other.goto(`${home}/#/actors/parcel/p-15`);
+    await other.getByLabel('event').fill('{"type": "BOOK"}');
+    proxied.isFrozen = true;
+    await other.getByRole('button', { name: 'Send' }).click();
+    await shows('.bar .status', 'offline');
+    expect(await page.locator('main').innerText()).not.toMatch(/needs attention|\blive\b|leads/);
+    await other.getByText('the change may have been applied').waitFor();
+    await other.close();
+    proxied.isFrozen = false;
+    await shows('h1', 'Nothing needs attention.');
+  });
+
   it('sends requests only to its node, and its Content Security Policy blocks foreign scripts and styles', async () => {
     expect(seen.requests.filter((url) => !url.startsWith(home.replace(/ui$/, '')))).toEqual([]);
-    expect(seen.errors.filter((text) => !/status of 40[1349]/.test(text))).toEqual([]);
+    expect(seen.errors.filter((text) => !/status of 40[01349]/.test(text))).toEqual([]);
     await expect(page.addScriptTag({ content: 'window.hacked = true' })).rejects.toThrow(
       'Content Security Policy',
     );
     await expect(page.addStyleTag({ content: 'body { display: none }' })).rejects.toThrow();
+  });
+
+  it('follows deploys: a test that includes a migration passes, and an incompatible actor has one status', async () => {
+    const build = (state: string, version?: string) =>
+      createMachine({
+        id: 'parcel',
+        ...(version && {
+          version,
+          meta: {
+            migrate: {
+              '': (old: { context: object }) => ({ ...old, context: { ...old.context, added: true } }),
+            },
+          },
+        }),
+        context: { count: 0, ...(version && { added: false }) },
+        initial: state,
+        states: {
+          [state]: { on: { ADD: { actions: assign({ count: ({ context }) => context.count + 1 }) } } },
+        },
+      });
+    const { ask, restart, urls } = await ownNodes({ parcel: build('open') });
+    await ask('POST', '/actors/parcel/a', { type: 'ADD' });
+    await restart({ parcel: build('open', '1') });
+    await ask('POST', '/actors/parcel/a', { type: 'ADD' });
+    await page.goto(`${urls[0]}/ui/#/actors/parcel/a`);
+    const [download] = await Promise.all([page.waitForEvent('download'), press('Download as a test')]);
+    const source = readFileSync(await download.path(), 'utf8');
+    runTest(source, { parcel: build('open', '1') });
+    expect(source).toContain('count: 2, added: true');
+    await shows('.history .chosen', 'with the migration from no version');
+
+    await restart({ parcel: build('renamed', '1') });
+    await page.goto(`${urls[0]}/ui/#/`);
+    await shows('h1', '1 actor; 1 is incompatible.');
+    await page.getByRole('link', { name: '1 incompatible' }).click();
+    await shows('tbody .tag', 'incompatible');
+    await page.locator('tbody a').click();
+    await shows('.heading .tag', 'incompatible');
+    expect(await page.getByRole('button', { name: 'Retry' }).count()).toBe(0);
+    expect((await ask('POST', '/actors/parcel/a/retry', {})).body.text).toContain('or replace its state');
+    await press('Edit…');
+    await page.getByLabel('state').fill('{"value": "renamed"}');
+    await press('Replace');
+    await shows('.heading .tag', 'running');
+    await page.goto('about:blank');
   });
 });

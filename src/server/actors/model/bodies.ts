@@ -1,5 +1,5 @@
 import { fromJson, type Json } from '../../../../machines/json.ts';
-import { MAX_NUMERIC_KEYS, revive } from '../../../client/wire/rich-json.ts';
+import { revive } from '../../../client/wire/rich-json.ts';
 import { type Fields, findJsonFault, nestsTooDeep } from '../../../core/wire/values.ts';
 import { malformed } from '../../util/http-error.ts';
 import type { Codec } from './values.ts';
@@ -37,14 +37,9 @@ export function reviveBody(body: unknown, mayBeExport: boolean): unknown {
   // An export holds its rich values a second time, in exact form. The import restores from there whatever the limits
   // make this function skip, so a fault is no error.
   const isExport = mayBeExport && Object(body).snapshot?.actorum?.values !== undefined;
-  const onFault = (entry: unknown) => {
+  const onFault = (entry: unknown, { message }: Error) => {
     if (isExport) return;
-    const limits =
-      'clients cannot send a RegExp, a BigInt of over 1000 digits, a URL with a host of 400 characters, ' +
-      `or a Map or Set with over ${MAX_NUMERIC_KEYS} numbers as keys`;
-    throw malformed(
-      `$types has ${JSON.stringify(entry).slice(0, 200)}, which does not fit the body or the limits: ${limits}`,
-    );
+    throw malformed(`the type ${JSON.stringify(entry).slice(0, 200)} does not fit: ${message.slice(0, 300)}`);
   };
   // A body can name 40,000 errors. Capturing their stacks is slow, and would show only this function.
   const { stackTraceLimit } = Error;

@@ -5,6 +5,7 @@ import type { Outcome } from '../../wire/operations.ts';
 import type { JobCause, ShowCall, StepReport } from '../executor/protocol.ts';
 import { knowsEvent } from '../model/actor-types.ts';
 import { explainActor, explainEvent, splitName } from '../model/record.ts';
+import { formatEarlierVersion } from '../step/history.ts';
 import type { StepRefusal } from '../step/result.ts';
 import { type Edit, formatName, type Shown, showAsStored, showUnreadable } from '../step/step.ts';
 import type { OwnerDependencies } from './ports.ts';
@@ -79,15 +80,18 @@ export function showActor(
 }
 
 export function buildReadOutcome(
-  { row, accepts }: Shown,
-  { index, sinceMs }: { readonly index: number; readonly sinceMs: number },
+  { row, accepts, fault }: Shown,
+  stored: { readonly row: ActorRow; readonly index: number; readonly sinceMs: number },
   nowMs: number,
 ): Outcome {
   return {
     type: 'read_actor_ok',
     view: row.view,
     accepts,
-    details: explainActor(row, sinceMs, nowMs),
-    written: index,
+    details: jsonObject(explainActor(row, stored.sinceMs, nowMs), {
+      migratedFrom: formatEarlierVersion(stored.row, row),
+      incompatible: fault !== undefined || undefined,
+    }),
+    written: stored.index,
   };
 }

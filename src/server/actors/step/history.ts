@@ -48,11 +48,18 @@ export function buildHistoryStep(
     cause: toJson(cause.type === 'import' ? 'create' : cause.type),
     from: cause.type === 'message' ? toJson(cause.message.from) : undefined,
     ignored: (result.kind === 'stepped' && result.isIgnored) || undefined,
+    migratedFrom: formatEarlierVersion(before, row),
     earlierEvents: earlierEvents.length > 0 ? jsonList(earlierEvents) : undefined,
     event: formatEvent(types, name, cause, before, result.event),
   });
   const stepsWithinSizeLimit = DEFAULT_LIMIT.characters / (text.length + row.view.length + emitted.length);
   return { cause: text, limit: limit ?? Math.min(DEFAULT_LIMIT.steps, Math.ceil(stepsWithinSizeLimit)) };
+}
+
+/** Returns the version of `before` as JSON, if a migration has led from it to `after`. */
+export function formatEarlierVersion(before: ActorRow | null, after: ActorRow): JsonText | undefined {
+  const version = before?.summary.version;
+  return version === undefined || version === after.summary.version ? undefined : toJson(version);
 }
 
 /** Serializes a history entry as JSON. */

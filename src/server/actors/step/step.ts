@@ -180,8 +180,13 @@ export function step(
     machineRun = fault !== null ? run() : types.environment.runStep(context.nowMs, seed, run);
     ({ effects } = stepper.step(snapshot, machineRun));
   }
+  // A read gives an incompatible actor the status `error`, so a retry must not call it healthy.
+  const findMisfit = () =>
+    row === null || isCurrent(types, name, row)
+      ? undefined
+      : (fault?.reason ?? show(types, name, row, context).fault);
   const result = applyEffects(effects, row, machineRun, () =>
-    buildRefusal(type, name, row, chartEvent.type as CauseType, machineRun),
+    buildRefusal(type, name, row, chartEvent.type as CauseType, machineRun, findMisfit),
   );
   if (row !== null && isDamaged(row) && (result.kind === 'stepped' || result.kind === 'suspended'))
     return isRequestType(cause.type)
@@ -621,6 +626,7 @@ function buildRefusal(
   row: ActorRow | null,
   cause: CauseType,
   machineRun: MachineRun | null,
+  findMisfit: () => string | undefined,
 ): StepResult {
   const title = formatName(name);
   const shown = machineRun?.type === 'step.ignored' ? machineRun.row : row;
@@ -638,6 +644,9 @@ function buildRefusal(
   if (machineRun?.failure !== undefined) return refused(machineRun.failure.text);
   if (cause === 'create') return refused(`${title} exists already`);
   if (status === 'paused') return refused(`${title} is paused; resume it first`);
+  const misfit = cause === 'retry' ? findMisfit() : undefined;
+  if (misfit !== undefined)
+    return refused(`${misfit}. A retry cannot help: deploy code that can read it, or replace its state`);
   if (cause === 'retry')
     return refused(
       `${title} is not suspended and has no dead letters to redeliver, so there is nothing to retry`,

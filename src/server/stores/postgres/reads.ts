@@ -247,7 +247,9 @@ function openActorReads(
     if ('code' in actor) return { outcome: actor, index: null };
     if (actor.fault !== undefined && deps.hasOtherCode?.(type))
       return { outcome: buildDeployError(actor.fault), index: null };
-    return responseWith(buildReadOutcome(actor, { index: found.index, sinceMs: found.since_ms }, wallMs()));
+    return responseWith(
+      buildReadOutcome(actor, { row, index: found.index, sinceMs: found.since_ms }, wallMs()),
+    );
   };
   return { read: readActor, readRow };
 }

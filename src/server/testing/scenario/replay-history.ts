@@ -33,8 +33,13 @@ export type RecordedStep = {
 };
 
 export type ReplayOptions = {
-  /** The starting state, for a history whose first steps are no longer kept. It has no timers or children. */
-  readonly from?: Pick<RecordedStep, 'value' | 'context' | '$types'>;
+  /** The starting state, for a history whose first steps are lost or ran on an earlier version. It has no timers or children. */
+  readonly from?: Pick<RecordedStep, 'value' | 'context' | '$types'> & {
+    /** The version that has stored this state, or `''` for none. The first step migrates it. Default: the machine's. */
+    readonly version?: string;
+    /** Default: `active`. */
+    readonly status?: 'active' | 'done';
+  };
 };
 
 export type HistoryReplay = {
@@ -76,12 +81,10 @@ export function replayHistory(
   let row: ActorRow | null = null;
   if (from !== undefined) {
     const { context = null } = revived(from);
-    const data = { value: from.value, status: 'active', context };
+    const { status = 'active', version: stored = version } = from;
+    const data = { value: from.value, status, context };
     const { view } = encodeView(types.codec, data, undefined, (path) => `from${path}`);
-    row = buildRow(
-      { view, value: canonical(from.value as Json), status: 'active' },
-      version ? { version } : {},
-    );
+    row = buildRow({ view, value: canonical(from.value as Json), status }, stored ? { version: stored } : {});
   }
   let steps = 0;
   const replay: HistoryReplay = {
@@ -103,7 +106,8 @@ export function replayHistory(
       const { failure } = result;
       if (failure !== undefined)
         throw Object.assign(new Error(failure.text), failure.stack && { stack: failure.stack });
-      if (result.kind === 'refused') throw new Error(result.error.text);
+      // The replay may have run a recorded migration earlier, or may have begun with the current version.
+      if (result.kind === 'refused' && recorded.cause !== 'migrate') throw new Error(result.error.text);
       row = writesOf(result).row ?? row;
       if (row === null)
         throw new Error(`${name} does not exist after ${recorded.event.type}; give the option "from"`);
@@ -130,6 +134,8 @@ function causesOf(
       return [{ type: 'create', ...(event.input !== undefined && { input: encoded(event.input) }) }];
     case 'replace':
       return [{ type: 'replace', state: encoded({ value, context }) }];
+    case 'migrate':
+      return [{ type: 'migrate' }];
     case 'timer':
     case 'fire': {
       const { timers = [] } = row === null ? {} : parseDetails(row);
