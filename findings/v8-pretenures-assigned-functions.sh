@@ -3,7 +3,7 @@
 # --no-allocation-site-pretenuring. All that it has captured then survives minor collections, although nothing refers to the
 # function any more. The same function assigned through a constant keeps nothing. Seen for 100 calls that capture 80 kB each:
 # "literal: 8 MB promoted, constant: 0 MB promoted". In a worker, one such assignment for each batch of steps doubled the
-# promoted bytes. src/server/actors/executor/sandbox.ts and src/server/actors/model/xstate-internals.ts avoid it.
+# promoted bytes. src/server/actors/executor/sandbox.ts and src/server/actors/model/xstate.ts avoid it.
 set -euo pipefail
 folder=$(mktemp -d)
 trap 'rm -rf "$folder"' EXIT

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # XState 5.33.4 tries the `always` transitions of parallel regions in the order in which it entered their states. A
 # persisted snapshot lacks that order, even if nothing serializes it. Seen: the running actor ends in "second", and the
-# restored one in "first". src/server/actors/model/xstate-internals.ts stores the order where it matters.
+# restored one in "first". src/server/actors/model/xstate.ts stores the order where it matters.
 set -euo pipefail
 folder=$(mktemp -d)
 trap 'rm -rf "$folder"' EXIT

@@ -697,7 +697,7 @@ export const MUTANTS: readonly Mutant[] = [
   // Every step behaves as if it started from stored data.
   {
     name: 'a load forgets the order in which states were entered',
-    file: 'src/server/actors/model/xstate-internals.ts',
+    file: 'src/server/actors/model/xstate.ts',
     search: 'if (order === undefined) return {};',
     replace: 'return {};',
     test: 'test/server/actors/step/differential.property.test.ts',

@@ -7,10 +7,10 @@ import type {
   SnapshotFrom,
 } from 'xstate';
 import { UsageError } from '../util/usage.ts';
+import { type ChildActions, withContext } from '../xstate/layout.ts';
 import { accelerate, accelerateInPlace } from './accelerate/accelerate.ts';
 import { CannotAccelerate } from './accelerate/operations.ts';
 import { createScope } from './accelerate/scope.ts';
-import { type ChildActions, withContext } from './accelerate/xstate.ts';
 
 /** The result of one event: the next snapshot of the chart, and the effects in order. */
 export type ChartStep<M extends AnyStateMachine> = {

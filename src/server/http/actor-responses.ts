@@ -13,7 +13,7 @@ import { plainText, revive, richText } from '../../client/wire/rich-json.ts';
 import { isFields } from '../../core/wire/values.ts';
 import { CLUSTER_META, listEventTypes } from '../actors/model/actor-types.ts';
 import { toRichJson } from '../actors/model/tagged-json.ts';
-import { resolveNodes } from '../actors/model/xstate-internals.ts';
+import { resolveNodes } from '../actors/model/xstate.ts';
 import type { ActorView } from '../wire/operations.ts';
 import type { Limit } from './authorization.ts';
 

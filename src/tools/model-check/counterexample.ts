@@ -1,5 +1,6 @@
-import type { AnyMachineSnapshot, AnyStateNode } from 'xstate';
+import type { AnyMachineSnapshot } from 'xstate';
 import { eventText as drawnText } from '../../core/runtime/introspection/labels.ts';
+import { activeNodes } from '../../core/xstate/layout.ts';
 import { formatSteps, type Row } from '../steps/print.ts';
 import { createStep } from '../steps/record.ts';
 import { jsonText, type Model, type Sent, snapshotText } from './model.ts';
@@ -96,11 +97,10 @@ export function summarizeEvent(event: unknown, before: unknown): string {
 function describeXStateEvent(type: string, state: unknown): string | null {
   const { snapshot } = (state ?? {}) as { readonly snapshot?: AnyMachineSnapshot };
   if (!type.startsWith('xstate.') || snapshot === undefined) return null;
-  const nodes: readonly AnyStateNode[] = snapshot._nodes;
-  const owner = nodes.find(
+  const owner = activeNodes(snapshot).find(
     ({ transitions, invoke }) => transitions.has(type) || invoke.some(({ id }) => type.endsWith(`.${id}`)),
   );
-  return drawnText(owner ?? nodes[0]!, type);
+  return drawnText(owner ?? activeNodes(snapshot)[0]!, type);
 }
 
 /** The source of a model in a test. */

@@ -1,4 +1,4 @@
-import { isActorRef } from '../../core/maelstrom/protocol/values.ts';
+import { isActorRef } from '../../core/xstate/actors.ts';
 
 /** The number of values that are compared per call, on average. Fewer values than this are compared in every call. */
 const BUDGET = 100;

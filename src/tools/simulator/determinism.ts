@@ -3,8 +3,8 @@ import { withoutConsole } from '../../core/host/virtual-globals.ts';
 import { ACCELERATOR_DIFFERS, isAcceleratorWrong } from '../../core/maelstrom/protocol/acceleration.ts';
 import type { ProtocolDefinition } from '../../core/maelstrom/protocol/definition.ts';
 import { type Cause, NodeActor, type NodeStep } from '../../core/maelstrom/protocol/node-actor.ts';
-import { isActorRef } from '../../core/maelstrom/protocol/values.ts';
 import { stateText } from '../../core/runtime/plain-data.ts';
+import { isActorRef } from '../../core/xstate/actors.ts';
 
 type Recorded = { readonly cause: Cause; readonly step: NodeStep; readonly number: number };
 

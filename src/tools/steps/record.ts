@@ -6,6 +6,7 @@ import { type ProtocolRole, roleOf } from '../../core/maelstrom/protocol/roles.t
 import { eventText } from '../../core/runtime/introspection/labels.ts';
 import { counted } from '../../core/util/format.ts';
 import { formatStatePath, listLeafPaths } from '../../core/util/state-paths.ts';
+import { activeNodes } from '../../core/xstate/layout.ts';
 import { type Body, describeBody, describeChange, valueText } from './values.ts';
 
 /** One step of a run, as `check`, `sim`, their functions for tests, and the viewer show it. */
@@ -81,8 +82,8 @@ export function describeMessage({ src, body }: Omit<Message, 'dest'>): string {
 
 /** A running timer as a diagram labels it: `after 100 ms`. */
 export function describeTimer(name: string, snapshots: Snapshots): string {
-  for (const [path, { _nodes: states = [] }] of snapshots) {
-    for (const state of states) {
+  for (const [path, snapshot] of snapshots) {
+    for (const state of activeNodes(snapshot)) {
       const after = state.after.find(({ eventType }) => name === `${path} ${eventType}`);
       if (after) return eventText(state, after.eventType) + (path === ROOT ? '' : ` in ${childName(path)}`);
     }
@@ -144,7 +145,7 @@ export function listMissingReenters(steps: Iterable<Taken>): string[] {
       const isRestarted = [...timers].some(
         ([name, delayMs]) => delayMs !== null && name.endsWith(timer.eventType),
       );
-      if (isRestarted || ![...after.values()].some(({ _nodes }) => _nodes?.includes(source))) continue;
+      if (isRestarted || ![...after.values()].some((one) => activeNodes(one).includes(source))) continue;
       const problem = target
         ? 'targets its own state without reenter: true'
         : 'has no target with reenter: true';

@@ -44,9 +44,10 @@ export const CODE_RULES: readonly CodeRule[] = [
       'src/core/runtime/step.ts': 'it is the stepper',
       'src/client/connection.ts':
         'stock XState runs the session chart, so that pages need not load the stepper',
+      'src/core/xstate/': 'it hosts the machines of users as real actors',
       'src/core/runtime/accelerate/': 'the stepper uses it to step charts',
       'src/core/maelstrom/protocol/': 'it runs the protocols of users as real actors',
-      'src/server/actors/model/xstate-internals.ts': 'it runs the machines of users as real actors',
+      'src/server/actors/model/xstate.ts': 'it runs the machines of users as real actors',
       'src/core/runtime/introspection/invocation-kind.ts':
         'it steps promises and callbacks, which are no charts',
       'src/tools/paths/actor-step.ts':

@@ -7,7 +7,7 @@ import type { IForbiddenRuleType } from 'dependency-cruiser';
 const PARTS = ['core', 'tools', 'client', 'server', 'main'];
 
 /** The folders of src/core/, in the same kind of order. */
-const CORE = ['util', 'runtime', 'wire', 'host', 'storage', 'replica', 'trace', 'maelstrom'];
+const CORE = ['xstate', 'util', 'runtime', 'wire', 'host', 'storage', 'replica', 'trace', 'maelstrom'];
 
 /** The folders of src/server/actors/, in the same kind of order. */
 const ACTORS = ['model', 'step', 'executor', 'owner'];
@@ -53,7 +53,7 @@ const UI = ['charts', 'inspect', 'play'];
 
 /** Code that runs in browsers, in the simulator, or in both. */
 const PORTABLE = [
-  '^src/core/(util|runtime|wire|storage|replica|trace)/',
+  '^src/core/(xstate|util|runtime|wire|storage|replica|trace)/',
   '^src/client/',
   '^src/tools/(histories|paths|faults|workloads|monitor|simulator|report/(draw|page)|lab)/',
   '^src/tools/ui/(charts|play|inspect/page)/',
@@ -229,9 +229,9 @@ export const IMPORT_RULES: readonly IForbiddenRuleType[] = [
   },
   {
     name: 'independent-accelerator',
-    comment: 'the accelerator works with any XState machine, and imports only xstate',
+    comment: 'the accelerator works with any XState machine, and imports only xstate and src/core/xstate/',
     from: { path: '^src/core/runtime/accelerate/' },
-    to: { pathNot: ['^src/core/runtime/accelerate/', packages('xstate')] },
+    to: { pathNot: ['^src/core/(runtime/accelerate|xstate)/', packages('xstate')] },
   },
   {
     name: 'runs-no-chart',

@@ -1,14 +1,11 @@
 import type {
   AnyActor,
   AnyActorRef,
-  AnyActorScope,
   AnyEventObject,
   AnyMachineSnapshot,
   AnyStateMachine,
   AnyStateNode,
   AnyTransitionDefinition,
-  InspectedMicrostepEvent,
-  InspectionEvent,
 } from 'xstate';
 import type { JsonEvent } from '../../../../machines/operations.ts';
 import { type Readings, withoutIo, withReadings } from '../../host/virtual-globals.ts';
@@ -16,6 +13,9 @@ import type { ActorStep } from '../../runtime/chart-actor.ts';
 import { copyOf, stateText } from '../../runtime/plain-data.ts';
 import { SERVICE_NAMES } from '../../trace/format.ts';
 import { messageOf } from '../../util/format.ts';
+import { parentOf, scopeOf } from '../../xstate/actors.ts';
+import { Host, type HostPolicy } from '../../xstate/host.ts';
+import { activeNodes, bypassCache } from '../../xstate/layout.ts';
 import { accelerateActor, CHILD_EVENT } from './acceleration.ts';
 import type { ProtocolDefinition } from './definition.ts';
 import { plainAction } from './dropped-action.ts';
@@ -25,13 +25,11 @@ import { findShortage, membersByRole, type ProtocolRole, roleOf } from './roles.
 import { ChartError, copyJson, deepFreeze, toJsonText, withField } from './values.ts';
 
 /**
- * A `NodeActor` runs one node or client of a user's protocol. It is a stock XState actor with its children, for which
- * we supply the timers and the network. Real nodes, the simulator and the model checker all use it.
+ * A `NodeActor` runs one node or client of a user's protocol. It is a stock XState actor with its children, on a
+ * `Host` whose policy supplies the timers and the network. Real nodes, the simulator and the model checker all use it.
  *
  * A node is deterministic, so it can be replayed: the same causes (its start, messages, timers and operations) and the
  * same readings of clocks and random numbers lead to the same state.
- *
- * This file has all uses of XState's internals that protocols need.
  */
 
 /** The input with which a node starts. It has no `roles`, because the node derives them from the list of nodes. */
@@ -91,12 +89,6 @@ type ActorRecord = {
   callKey: string | null;
 };
 
-/**
- * A linked list of the actors that have ended, each with a function that restores its ended state. A chart may still
- * refer to such an actor, and restoring an earlier checkpoint makes it run again.
- */
-type Ending = { readonly restore: () => void; readonly previous: Ending | null };
-
 /** The path of the root. A child's path is that of its parent, a slash, and its id. */
 export const ROOT = 'node';
 /** A step that exceeds one of these limits counts as an endless loop. Microsteps are transitions without an event. */
@@ -118,8 +110,7 @@ export class NodeActor {
   /** The `rpc` actors that wait for a reply, by destination and `msg_id`. */
   readonly pendingCalls = new Map<string, AnyActorRef>();
   lastCallId = 0;
-  /** The number of children that were spawned without an id. */
-  anonymousChildren = 0;
+  readonly host = new Host(this.#createPolicy());
   /** Whether this is a client that has not completed its latest operation. */
   isBusy = false;
   /** The durable fields as JSON, as of the latest call of `takeDurableChanges`. */
@@ -143,8 +134,6 @@ export class NodeActor {
   #root: AnyActor | null = null;
   #currentStep: NodeStep | null = null;
   #endedActors: AnyActorRef[] = [];
-  /** The actors that have ended since the first checkpoint; null without one. */
-  #endings: Ending | null = null;
   #failure: { readonly error: unknown } | null = null;
   /** The place that an error message names: the root's state before the latest step, and the event of that step. */
   #errorLocation: { readonly state: unknown; readonly event: string } = { state: {}, event: '' };
@@ -187,7 +176,7 @@ export class NodeActor {
       if (this.#failure !== null) throw this.#failure.error;
       this.#removeEndedActors();
       for (const [actor, state] of this.#enteredStates.splice(0))
-        if (!actor.getSnapshot()._nodes?.includes(state)) this.#options.passedThrough?.add(state);
+        if (!activeNodes(actor.getSnapshot()).includes(state)) this.#options.passedThrough?.add(state);
       return step;
     } catch (error) {
       this.#failure = { error };
@@ -223,24 +212,20 @@ export class NodeActor {
    * even one on another branch of a search. Once any step has failed, it restores nothing and returns false.
    */
   checkpoint(): () => boolean {
-    const { lastCallId, anonymousChildren, isBusy } = this;
+    const { lastCallId, isBusy } = this;
     const timers = [...this.timers];
     const calls = [...this.pendingCalls];
     const actors = Array.from(this.actors, ([path, actor]) => ({
       path,
       actor,
       record: this.#records.get(actor),
-      restore: saveActor(actor as AnyActor),
     }));
-    this.#endings ??= { restore: () => {}, previous: null };
-    const endings = this.#endings;
+    const rewind = this.host.checkpoint();
     return () => {
       if (this.#failure !== null) return false;
-      for (const actor of this.actors.values()) Object(actor.system)._unregister(actor);
-      for (let ending: Ending | null = endings; ending !== null; ending = ending.previous) ending.restore();
+      rewind();
       for (const table of [this.actors, this.#records, this.timers, this.pendingCalls]) table.clear();
-      for (const { path, actor, record, restore } of actors) {
-        restore();
+      for (const { path, actor, record } of actors) {
         this.actors.set(path, actor);
         if (record !== undefined)
           this.#records.set(actor, { ...record, timerNames: new Set(), snapshot: actor.getSnapshot() });
@@ -250,9 +235,7 @@ export class NodeActor {
         this.#records.get(timer.source)!.timerNames.add(name);
       }
       for (const [key, caller] of calls) this.pendingCalls.set(key, caller);
-      this.#endings = endings;
       this.lastCallId = lastCallId;
-      this.anonymousChildren = anonymousChildren;
       this.isBusy = isBusy;
       return true;
     };
@@ -312,12 +295,11 @@ export class NodeActor {
     if (shortage !== null) this.#fail(shortage);
     for (const name of input.nodes) this.#knownAddresses.add(name);
     for (const field of Object.keys(input.stored)) this.#storedValues.set(field, Symbol('restored'));
-    this.#root = createActor(node, {
+    this.#root = this.host.createRoot(createActor, node, {
       id: ROOT,
       input: copyOf(this.#input),
       // biome-ignore lint/suspicious/noConsole: this is where the `log` actions of a user's chart write.
-      logger: (...values) => console.error(...values),
-      inspect: (event) => this.#inspect(event),
+      logger: (...values: unknown[]) => console.error(...values),
     });
     this.#root.subscribe({
       error: (error) => {
@@ -367,59 +349,64 @@ export class NodeActor {
     this.isBusy = false;
   }
 
-  #inspect(inspection: InspectionEvent): void {
-    const actor = inspection.actorRef as AnyActor;
-    switch (inspection.type) {
-      case '@xstate.actor':
-        return this.#instrumentActor(actor);
-      case '@xstate.event':
-        // A plain action may send an event to a child, whose own actions then run inside it.
-        plainAction.isRunning = false;
-        if (this.#currentStep === null)
-          throw this.#toChartError(
-            new ChartError(`sends "${inspection.event.type}" after that step; ${USE_RPC_HINT}`),
-          );
-        if (inspection.event.type === 'xstate.init') this.#register(actor);
-        return;
-      case '@xstate.microstep':
-        this.#currentStep?.taken.push(...inspection._transitions);
-        if (this.#options.passedThrough) this.#noteEnteredStates(actor, inspection);
-        return this.#beginTransition(actor, inspection.event, inspection._transitions.length === 0);
-      case '@xstate.snapshot':
-        return this.#endTransition(actor, inspection.snapshot as AnyMachineSnapshot);
-    }
+  #createPolicy(): HostPolicy {
+    return {
+      onCreate: (actor) => this.#instrumentActor(actor),
+      onStart: (actor) => {
+        this.#noteEvent('xstate.init');
+        this.#register(actor);
+      },
+      onEvent: (_target, event) => {
+        this.#noteEvent(event.type);
+        return event;
+      },
+      onMicrostep: (actor, taken, snapshot, event) => {
+        this.#currentStep?.taken.push(...taken);
+        if (this.#options.passedThrough) this.#noteEnteredStates(actor, taken, snapshot);
+        this.#beginTransition(actor, event, taken.length === 0);
+      },
+      onSnapshot: (actor, snapshot) => this.#endTransition(actor, snapshot),
+      onEmit: (actor, event) => {
+        if (event.type === 'send' || event.type === 'actorum.call') this.#sendFrom(actor, event);
+        if (event.type === 'actorum.complete') this.#completeOperation(event.body);
+      },
+      onEnd: (actor) => this.#unregister(actor),
+      runAction: (_actor, action, execute) => {
+        const { type, exec } = action;
+        if (type.startsWith('xstate.') || exec === undefined) return execute(action);
+        execute({ ...action, exec: (info, params) => this.#runPlainAction(() => exec(info, params)) });
+      },
+      schedule: (source, target, event, delayMs, id) => {
+        const { path, timerNames: timers } = this.#records.get(source)!;
+        const name = id === undefined ? findFreeName(this.timers, `${path}: ${event.type}`) : `${path} ${id}`;
+        timers.add(name);
+        this.timers.set(name, { source, target, event });
+        this.#currentStep?.timers.delete(name);
+        // As in Node, a timer takes at least 1 ms. Otherwise a loop of timers would stop virtual time.
+        this.#currentStep?.timers.set(name, Math.max(1, delayMs || 0));
+      },
+      cancel: (source, id) => this.#clearTimer(`${this.#records.get(source)?.path} ${id}`),
+    };
   }
 
-  /** Installs our checks and hooks in a new actor. It runs in the actor's constructor, before the first snapshot. */
+  #noteEvent(type: string): void {
+    // A plain action may send an event to a child, whose own actions then run inside it.
+    plainAction.isRunning = false;
+    if (this.#currentStep === null)
+      throw this.#toChartError(new ChartError(`sends "${type}" after that step; ${USE_RPC_HINT}`));
+  }
+
   #instrumentActor(actor: AnyActor): void {
     const { logic } = actor;
     if ('root' in logic) {
       watchNames(logic);
       if (!Number.isFinite(logic.options?.maxIterations))
         logic.options = { ...logic.options, maxIterations: MAX_MICROSTEPS };
-      if (!Object.hasOwn(logic.root, 'next')) bypassCacheForChildren(logic.root);
+      if (!Object.hasOwn(logic.root, 'next')) bypassCache(logic.root, CHILD_EVENT);
+      if (this.#options.isAccelerated) accelerateActor(logic, scopeOf(actor), this.#protocol);
     } else if (logic.start !== undefined && logic.id !== 'rpc') {
       this.#fail(`invokes a promise, a callback or an observable; ${USE_RPC_HINT}`);
     }
-    // XState would number anonymous children across all nodes of this process.
-    if (actor.id === actor.sessionId) actor.id = `x:${++this.anonymousChildren}`;
-    if (actor._parent === undefined) {
-      actor.system.scheduler = this.#createScheduler();
-      inspectDirectly(actor.system, (event) => this.#inspect(event));
-    }
-    const scope: AnyActorScope = Reflect.get(actor, '_actorScope');
-    if (this.#options.isAccelerated && 'root' in logic) accelerateActor(logic, scope, this.#protocol);
-    const { emit, actionExecutor } = scope;
-    scope.emit = (event) => {
-      if (event.type === 'send' || event.type === 'actorum.call') this.#sendFrom(actor, event);
-      if (event.type === 'actorum.complete') this.#completeOperation(event.body);
-      emit(event);
-    };
-    scope.actionExecutor = (action) => {
-      const { type, exec } = action;
-      if (type.startsWith('xstate.') || exec === undefined) return actionExecutor(action);
-      actionExecutor({ ...action, exec: (info, params) => this.#runPlainAction(() => exec(info, params)) });
-    };
   }
 
   /**
@@ -428,7 +415,7 @@ export class NodeActor {
    */
   #register(actor: AnyActor): void {
     if (this.#records.has(actor)) return;
-    const parent = actor._parent && (this.#records.get(actor._parent)?.path ?? ROOT);
+    const parent = parentOf(actor) && (this.#records.get(parentOf(actor)!)?.path ?? ROOT);
     const path = findFreeName(this.actors, parent === undefined ? ROOT : `${parent}/${actor.id}`);
     this.actors.set(path, actor);
     this.#records.set(actor, {
@@ -461,21 +448,22 @@ export class NodeActor {
   /** Removes ended children from their parents. XState removes invoked children, but keeps spawned ones forever. */
   #removeEndedActors(): void {
     for (const child of this.#endedActors.splice(0)) {
-      this.#endings &&= { restore: saveActor(child as AnyActor), previous: this.#endings };
-      const { children, _nodes: states }: AnyMachineSnapshot = child._parent?.getSnapshot() ?? {};
+      const snapshot: AnyMachineSnapshot = parentOf(child)?.getSnapshot() ?? {};
+      const { children } = snapshot;
       // `spawnChild` without an id uses the key "undefined".
       const key = [child.id, 'undefined'].find((id) => children?.[id] === child);
-      if (key !== undefined && !states.some(({ invoke }) => invoke.some(({ id }) => id === key)))
+      if (
+        key !== undefined &&
+        !activeNodes(snapshot).some(({ invoke }) => invoke.some(({ id }) => id === key))
+      )
         delete children[key];
     }
   }
 
-  #noteEnteredStates(actor: AnyActor, { snapshot, _transitions }: InspectedMicrostepEvent): void {
+  #noteEnteredStates(actor: AnyActor, taken: readonly AnyTransitionDefinition[], snapshot: object): void {
     // An actor has no snapshot during its initial transition.
-    const before: readonly AnyStateNode[] = this.#records.get(actor)?.snapshot
-      ? actor.getSnapshot()._nodes
-      : [];
-    const visited = [..._transitions.map(({ source }) => source), ...(snapshot as AnyMachineSnapshot)._nodes];
+    const before = this.#records.get(actor)?.snapshot ? activeNodes(actor.getSnapshot()) : [];
+    const visited = [...taken.map(({ source }) => source), ...activeNodes(snapshot)];
     for (const state of visited) if (!before.includes(state)) this.#enteredStates.push([actor, state]);
   }
 
@@ -514,26 +502,6 @@ export class NodeActor {
     if ('matches' in snapshot) Object.assign(snapshot, this.#checkedMethods);
   }
 
-  /**
-   * Returns a scheduler that only records timers, for the caller of `step` to fire. It replaces XState's own, which
-   * reads the clock and draws random ids. Those would be recorded as if the chart had read them.
-   */
-  #createScheduler(): AnyActor['system']['scheduler'] {
-    return {
-      schedule: (source, target, event, delayMs, id) => {
-        const { path, timerNames: timers } = this.#records.get(source)!;
-        const name = id === undefined ? findFreeName(this.timers, `${path}: ${event.type}`) : `${path} ${id}`;
-        timers.add(name);
-        this.timers.set(name, { source, target, event });
-        this.#currentStep?.timers.delete(name);
-        // As in Node, a timer takes at least 1 ms. Otherwise a loop of timers would stop virtual time.
-        this.#currentStep?.timers.set(name, Math.max(1, delayMs || 0));
-      },
-      cancel: (source, id) => this.#clearTimer(`${this.#records.get(source)?.path} ${id}`),
-      cancelAll: (actor) => this.#unregister(actor),
-    };
-  }
-
   #clearTimer(name: string): void {
     const timer = this.timers.get(name);
     if (timer === undefined) return;
@@ -557,7 +525,7 @@ export class NodeActor {
     record.callKey = `${dest} ${this.lastCallId}`;
     this.pendingCalls.set(record.callKey, actor);
     const request = this.#send(dest, { ...body, msg_id: this.lastCallId });
-    this.#records.get(actor._parent!)?.transition?.effects.push(request);
+    this.#records.get(parentOf(actor)!)?.transition?.effects.push(request);
   }
 
   #send(dest: string, body: AnyEventObject): SendEvent {
@@ -609,61 +577,6 @@ export class NodeActor {
     const location = `${this.#input.id}, in state "${stateText(state) || this.#role.node.id}" on event "${event}"`;
     return new ChartError(`${location}: the chart ${describeError(error)}`, { cause: error });
   }
-}
-
-/**
- * Makes XState call our inspector directly, which saves the copy that it makes of each inspection event. If another
- * inspector is added, XState's own delivery is restored.
- */
-function inspectDirectly(system: AnyActor['system'], inspect: (event: InspectionEvent) => void): void {
-  const { _sendInspectionEvent, inspect: addInspector } = Object(system);
-  Object.assign(system, {
-    _sendInspectionEvent: inspect,
-    inspect(observer: unknown) {
-      Object.assign(system, { _sendInspectionEvent });
-      return addInspector(observer);
-    },
-  });
-}
-
-/**
- * Saves the state of an actor, and returns a function that restores it, even after the actor has stopped. The actor
- * must not be in the middle of an event.
- */
-function saveActor(actor: AnyActor): () => void {
-  const { _snapshot, _processingStatus, mailbox, observers, eventListeners } = Object(actor);
-  const subscribers = [...observers];
-  const listeners = Array.from(
-    eventListeners as Map<string, Set<unknown>>,
-    ([type, own]) => [type, [...own]] as const,
-  );
-  // `#removeEndedActors` changes this object in place.
-  const children = Object.keys(_snapshot.children ?? {}).length > 0 ? { ..._snapshot.children } : null;
-  return () => {
-    Object.assign(actor, {
-      _snapshot: children === null ? _snapshot : { ..._snapshot, children: { ...children } },
-      _processingStatus,
-      _deferred: [],
-      mailbox,
-      observers: new Set(subscribers),
-      eventListeners: new Map(listeners.map(([type, own]) => [type, new Set(own)])),
-    });
-    if (actor.systemId !== undefined && _snapshot.status === 'active')
-      Object(actor.system)._set(actor.systemId, actor);
-  };
-}
-
-/**
- * Keeps events about children out of XState's cache of transitions, in this state and its descendants. Each state
- * caches its transitions for every type of event for ever. The types of these events contain the child's id, so the
- * cache would grow with each child. For them, a temporary object replaces the state as the key of the cache.
- */
-function bypassCacheForChildren(state: AnyStateNode): void {
-  const next = Reflect.get(state, 'next');
-  Reflect.set(state, 'next', (snapshot: AnyMachineSnapshot, event: AnyEventObject) =>
-    next.call(CHILD_EVENT.test(event.type) ? Object.create(state) : state, snapshot, event),
-  );
-  for (const childState of Object.values(state.states)) bypassCacheForChildren(childState);
 }
 
 /**

@@ -1,5 +1,5 @@
-import type { AnyActorRef } from 'xstate';
 import { nameClass } from '../../util/class-name.ts';
+import { isActorRef } from '../../xstate/actors.ts';
 
 /** Checks and freezes the values in a user's chart. */
 
@@ -8,14 +8,6 @@ import { nameClass } from '../../util/class-name.ts';
  */
 export class ChartError extends Error {
   override readonly name = 'ChartError';
-}
-
-/**
- * Returns whether a value is an XState actor. It tests a field instead of using `instanceof`, because every copy of
- * XState has its own classes.
- */
-export function isActorRef(value: object): value is AnyActorRef {
-  return '_actorScope' in value;
 }
 
 function isPlainObjectOrArray(value: object): boolean {

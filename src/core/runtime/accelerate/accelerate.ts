@@ -1,9 +1,9 @@
 import type { AnyActorScope, AnyStateMachine, EventObject } from 'xstate';
+import { type ChildActions, internalsOf, type Machine, type Snapshot } from '../../xstate/layout.ts';
 import { Plans } from './plans.ts';
 import { RecordingCopy } from './recording-copy.ts';
 import { MacrostepRun } from './run.ts';
 import { isDirect } from './scope.ts';
-import { type ChildActions, internalsOf, type Machine, type Snapshot } from './xstate.ts';
 
 export type AccelerateOptions = {
   /**

@@ -1,5 +1,5 @@
+import type { UserFunction } from '../../xstate/layout.ts';
 import type { Place, ValueSlot } from './operations.ts';
-import type { UserFunction } from './xstate.ts';
 
 /**
  * A test is one call of a user's function during the evaluation of a guard. The function is either a predicate, or it

@@ -1,4 +1,4 @@
-import type { UserFunction } from './xstate.ts';
+import type { UserFunction } from '../../xstate/layout.ts';
 
 /** The accelerator throws this error if a machine uses an XState feature that it cannot replay exactly. */
 export class CannotAccelerate extends Error {

@@ -1,14 +1,16 @@
-import type { Test } from './guards.ts';
-import { type MicrostepOperation, ValueSlot } from './operations.ts';
-import type { RecordingCopy } from './recording-copy.ts';
 import {
+  activeNodes,
   listTransitions,
   type Machine,
   mapHistory,
   type Snapshot,
   type StateNode,
+  statesById,
   type XStateTransition,
-} from './xstate.ts';
+} from '../../xstate/layout.ts';
+import type { Test } from './guards.ts';
+import { type MicrostepOperation, ValueSlot } from './operations.ts';
+import type { RecordingCopy } from './recording-copy.ts';
 
 /**
  * A plan is one recorded microstep of XState, which the accelerator replays instead of computing it again. It has the
@@ -88,7 +90,7 @@ export class Plans {
   /** @param limit the capacity of the cache, counted in configurations, decision nodes and plans */
   constructor(machine: Machine, makeCopy: () => RecordingCopy, limit: number) {
     this.machine = machine;
-    this.#nodes = [...machine.idMap.values()];
+    this.#nodes = [...statesById<StateNode>(machine).values()];
     this.#transitions = this.#nodes.flatMap(listTransitions);
     this.#makeCopy = makeCopy;
     this.#copy = makeCopy();
@@ -105,19 +107,19 @@ export class Plans {
    * another machine, or do not match its state value.
    */
   configurationOf(snapshot: Snapshot): Configuration | null {
-    const met = (snapshot._nodes as Known)[MET];
+    const met = (activeNodes<StateNode>(snapshot) as Known)[MET];
     // The cached configuration is valid only if it comes from the current recording copy. Any other belongs to another
     // machine, or predates a clearing of the cache.
     if (met !== undefined && met.value === snapshot.value && met.configuration.copy === this.#copy)
       return met.configuration;
     const orders: number[] = [];
-    for (const node of snapshot._nodes) {
+    for (const node of activeNodes<StateNode>(snapshot)) {
       if (this.#nodes[node.order] !== node) return null;
       orders.push(node.order);
     }
     const found = this.#configurations.get(nameOf(snapshot)) ?? this.#meet(snapshot, orders);
     if (JSON.stringify(found.value) !== JSON.stringify(snapshot.value)) return null;
-    note(snapshot._nodes, { configuration: found, value: snapshot.value });
+    note(activeNodes<StateNode>(snapshot), { configuration: found, value: snapshot.value });
     return found;
   }
 
@@ -174,7 +176,10 @@ export class Plans {
     const plan = {
       operations,
       transitions: numbers.map((number) => this.#transitions[number]!),
-      next: snapshot._nodes === copySnapshot._nodes ? configuration : this.#reached(snapshot),
+      next:
+        activeNodes<StateNode>(snapshot) === activeNodes<StateNode>(copySnapshot)
+          ? configuration
+          : this.#reached(snapshot),
       isNew: snapshot !== copySnapshot,
       isDone: snapshot.status === 'done',
       output: snapshot.output,
@@ -185,7 +190,7 @@ export class Plans {
 
   /** Returns the configuration that a step of the recording copy has reached, and caches it if it is new. */
   #reached(snapshot: Snapshot): Configuration {
-    const orders = snapshot._nodes.map(({ order }) => order);
+    const orders = activeNodes<StateNode>(snapshot).map(({ order }) => order);
     return this.#configurations.get(nameOf(snapshot)) ?? this.#keep(snapshot, orders);
   }
 
@@ -223,7 +228,7 @@ export class Plans {
 
 function nameOf(snapshot: Snapshot): string {
   const orderOf = ({ order }: StateNode) => order;
-  return JSON.stringify([snapshot._nodes.map(orderOf), mapHistory(snapshot, orderOf)]);
+  return JSON.stringify([activeNodes<StateNode>(snapshot).map(orderOf), mapHistory(snapshot, orderOf)]);
 }
 
 function note(nodes: readonly StateNode[], met: Met): void {

@@ -1,4 +1,19 @@
 import type { AnyActorScope, EventObject } from 'xstate';
+import { interceptSystem, type ResolvedAction, takenIn, withExecutor } from '../../xstate/actors.ts';
+import {
+  type ActionArgs,
+  type BuiltIn,
+  type ChildActions,
+  listTransitions,
+  type Machine,
+  mapHistory,
+  patchActiveNodes,
+  type Snapshot,
+  type StateNode,
+  statesById,
+  type UserFunction,
+  type XStateTransition,
+} from '../../xstate/layout.ts';
 import { type Questions, questioning, type Test } from './guards.ts';
 import {
   type ActionReference,
@@ -13,18 +28,6 @@ import {
   Place,
   ValueSlot,
 } from './operations.ts';
-import {
-  type ActionArgs,
-  type BuiltIn,
-  type ChildActions,
-  listTransitions,
-  type Machine,
-  mapHistory,
-  type Snapshot,
-  type StateNode,
-  type UserFunction,
-  type XStateTransition,
-} from './xstate.ts';
 
 /**
  * Collects the operations that XState performs during one microstep of a recording copy, in order, for later replay.
@@ -136,7 +139,7 @@ export class RecordingCopy {
   constructor(machine: Machine, childActions: ChildActions | null = null) {
     this.childActions = childActions;
     this.#machine = machine;
-    this.#nodes = [...machine.idMap.values()];
+    this.#nodes = [...statesById<StateNode>(machine).values()];
     for (const transition of this.#nodes.flatMap(listTransitions))
       this.#numbers.set(transition, this.#numbers.size);
     this.#scope = scopeOf(
@@ -156,7 +159,14 @@ export class RecordingCopy {
   snapshotAt(like: Snapshot, orders: readonly number[], value: unknown): Snapshot {
     const nodes = orders.map((order) => this.#nodes[order]!);
     const historyValue = mapHistory(like, ({ order }) => this.#nodes[order]!);
-    const own = { machine: this.#machine, _nodes: nodes, value, context: {}, children: {}, historyValue };
+    const own = {
+      machine: this.#machine,
+      ...patchActiveNodes(nodes),
+      value,
+      context: {},
+      children: {},
+      historyValue,
+    };
     return { ...like, ...own, status: 'active', output: undefined, error: undefined };
   }
 
@@ -370,13 +380,12 @@ function scopeOf(
   onStep: (snapshot: Snapshot, transitions: readonly XStateTransition[]) => void,
   onChild: (operation: MicrostepOperation) => void,
 ): AnyActorScope {
-  type Inspected = { readonly snapshot: Snapshot; readonly _transitions: readonly XStateTransition[] };
-  const system = {
-    _sendInspectionEvent: ({ snapshot, _transitions }: Inspected) => onStep(snapshot, _transitions),
-  };
-  const actionExecutor = ({ type, params }: { type: string; params: object }) =>
-    onChild(Reflect.get(Reflect.get(params, 'id') ?? params, type));
-  return { self: {}, system, actionExecutor } as unknown as AnyActorScope;
+  const system = {};
+  const inspect = (microstep: object) => onStep(Object(microstep).snapshot, takenIn(microstep) as never);
+  interceptSystem(system, () => {}, inspect, {});
+  const execute = ({ type, params }: ResolvedAction) =>
+    onChild(Reflect.get(Object(params).id ?? params, type));
+  return withExecutor({ self: {}, system }, execute) as unknown as AnyActorScope;
 }
 
 function hasFunctions(output: unknown): boolean {

@@ -1,4 +1,7 @@
 import type { AnyActorScope, EventObject } from 'xstate';
+import { executeAction, reportMicrostep } from '../../xstate/actors.ts';
+import type { ActionArgs, BuiltIn, Snapshot } from '../../xstate/layout.ts';
+import { createSnapshot } from '../../xstate/layout.ts';
 import {
   type ActionReference,
   ASSIGN,
@@ -16,7 +19,6 @@ import {
 } from './operations.ts';
 import { type Configuration, type DecisionNode, outputOf, type Plan, type Plans } from './plans.ts';
 import type { DirectScope } from './scope.ts';
-import type { ActionArgs, BuiltIn, Snapshot } from './xstate.ts';
 
 type Pure<T> = (context: object, event: EventObject) => T;
 type ParamsOf = (args: { context: object; event: EventObject }) => unknown;
@@ -146,14 +148,7 @@ export class MacrostepRun {
   /** Reports a microstep to XState's inspectors, as XState would. Does nothing unless the machine runs in an actor. */
   #report(transitions: readonly unknown[]): void {
     if (this.#configuration.copy.childActions === null) return;
-    const { self, system } = this.#scope;
-    Object(system)._sendInspectionEvent({
-      type: '@xstate.microstep',
-      actorRef: self,
-      event: this.#event,
-      snapshot: this.#snapshot(),
-      _transitions: transitions,
-    });
+    reportMicrostep(this.#scope, this.#event, this.#snapshot(), transitions);
   }
 
   #stopChildren(): void {
@@ -195,7 +190,7 @@ export class MacrostepRun {
     const params = paramsOf === null ? operation.params : (paramsOf as ParamsOf)(this.#seen());
     if (kind === ASSIGN) this.#assign(operation, action as Assigns, params);
     else if (kind === BUILT_IN) this.#builtIn(operation, action as BuiltIn, params);
-    else this.#scope.actionExecutor({ type, info: this.#args(), params, exec: action } as never);
+    else executeAction(this.#scope, { type, info: this.#args(), params, exec: action } as never);
   }
 
   #assign(operation: MicrostepOperation, { assignment }: Assigns, params: unknown): void {
@@ -292,24 +287,13 @@ export class MacrostepRun {
 
   /** Builds an XState snapshot of the current state, between two actions of a microstep or at its end. */
   #snapshot(): Snapshot {
-    const first = this.#first;
-    const { nodes, value, tags, historyValue } = this.#configuration;
-    return {
-      status: this.#status,
-      output: this.#output,
-      error: first.error,
-      machine: first.machine,
-      context: this.#context,
-      _nodes: nodes,
-      value,
-      tags,
-      children: this.#children,
-      historyValue,
-      matches: first.matches,
-      hasTag: first.hasTag,
-      can: first.can,
-      getMeta: first.getMeta,
-      toJSON: first.toJSON,
-    };
+    return createSnapshot(
+      this.#first,
+      this.#configuration,
+      this.#context,
+      this.#children,
+      this.#status,
+      this.#output,
+    );
   }
 }

@@ -1,4 +1,5 @@
 import { type AnyActorScope, type AnyStateMachine, createActor, type EmittedFrom } from 'xstate';
+import { withExecutor } from '../../xstate/actors.ts';
 
 /**
  * A minimal implementation of XState's actor scope, which `machine.transition` needs, for stepping a machine without a
@@ -15,13 +16,13 @@ export class DirectScope {
   readonly logger = () => {};
   readonly stopChild = () => {};
   readonly defer = (task: () => void) => task();
-  readonly actionExecutor = ({ exec, info, params }: ExecutableAction) => exec?.(info, params);
 
   constructor(
     machine: AnyStateMachine,
     emit: (event: never) => void,
     emitAll: ((events: readonly never[]) => void) | undefined,
   ) {
+    withExecutor(this, ({ exec, info, params }) => exec?.(info, params));
     this.self = createActor(machine);
     this.system = this.self.system;
     this.id = machine.id;
@@ -34,8 +35,6 @@ export class DirectScope {
       });
   }
 }
-
-type ExecutableAction = { exec?: (info: unknown, params: unknown) => void; info: unknown; params: unknown };
 
 /**
  * Creates the scope for XState's `machine.transition(snapshot, event, scope)`. One scope can be used for all steps.

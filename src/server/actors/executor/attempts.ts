@@ -13,7 +13,7 @@ import {
   type SlotRequest,
 } from '../model/sources.ts';
 import { describeError } from '../model/values.ts';
-import * as xstate from '../model/xstate-internals.ts';
+import * as xstate from '../model/xstate.ts';
 import type { AttemptOutcome, TracedAttempt } from '../step/actor-monitor.ts';
 import { createIdleContext, LiveActor, type LiveChild, type StepContext } from '../step/live-actor.ts';
 import { bindActorToRow, load } from '../step/restore.ts';

@@ -2,7 +2,7 @@ import type { AnyEventObject, Observer } from 'xstate';
 import { replaceObjects } from '../../../core/util/containers.ts';
 import { isFields } from '../../../core/wire/values.ts';
 import { createThrowingStub } from '../model/values.ts';
-import * as xstate from '../model/xstate-internals.ts';
+import * as xstate from '../model/xstate.ts';
 import type { LiveActor } from '../step/live-actor.ts';
 
 /** A `subscribe` observer or `on` listener that is registered on an actor or one of its children. */

@@ -1,7 +1,8 @@
 import type { AnyEventObject } from 'xstate';
 import { canonical, type Json, type JsonText } from '../../../../machines/json.ts';
+import { isRunning, snapshotOf } from '../../../core/xstate/actors.ts';
 import type { ActorRow } from '../../wire/actor-changes.ts';
-import { isRunning, RESOLVED, snapshotOf } from '../model/xstate-internals.ts';
+import { RESOLVED } from '../model/xstate.ts';
 import type { LiveActor, SaveGroup } from '../step/live-actor.ts';
 import type { HeldEvent, JobCause } from './protocol.ts';
 

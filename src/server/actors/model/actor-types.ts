@@ -27,7 +27,7 @@ import {
   listSpawns,
   machineOf,
   resolveNodes,
-} from './xstate-internals.ts';
+} from './xstate.ts';
 
 /**
  * The fields of a machine's `meta` that Actorum reads. See docs/actors.md.

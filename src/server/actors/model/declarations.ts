@@ -2,7 +2,7 @@ import type { AnyActorLogic, AnyStateMachine, AnyStateNode } from 'xstate';
 import { hash } from '../../../core/util/hash.ts';
 import { normalizeSource } from './function-source.ts';
 import type { Declaration } from './record.ts';
-import { INLINE_INVOKE, INLINE_SPAWN, listSpawnedLogics, machineOf } from './xstate-internals.ts';
+import { INLINE_INVOKE, INLINE_SPAWN, listSpawnedLogics, machineOf } from './xstate.ts';
 
 /**
  * This file describes a machine's declarations: each `after`, each `invoke`, and each `spawnChild` with inline logic.

@@ -3,7 +3,7 @@ import type { Timers } from '../../../core/runtime/ports.ts';
 import type { MigrationChain } from './migration.ts';
 import { type ChildRecord, splitName } from './record.ts';
 import { implicitInput, type Schemas } from './schemas.ts';
-import type { Work } from './xstate-internals.ts';
+import type { Work } from './xstate.ts';
 
 /**
  * Abstracts time, randomness and external effects for durable actors. Production uses `REAL_ENVIRONMENT`.

@@ -1,7 +1,7 @@
 import type { AnyActorLogic, AnyEventObject, AnyStateMachine } from 'xstate';
 import { inWords, UsageError } from '../../../core/util/usage.ts';
 import { isFields } from '../../../core/wire/values.ts';
-import { detectInvocationKind } from './xstate-internals.ts';
+import { detectInvocationKind } from './xstate.ts';
 
 /**
  * An entry of `meta.sources`: the concurrency, timeout and retry options for one promise actor (a "source"). Plain

@@ -3,7 +3,7 @@ import { isActiveIn } from '../../../core/util/state-paths.ts';
 import type { ActorSummary } from '../../wire/actor-changes.ts';
 import { type ActorType, hasTimersOrInvocations } from '../model/actor-types.ts';
 import { isLaterVersion } from '../model/migration.ts';
-import { resolveNodes } from '../model/xstate-internals.ts';
+import { resolveNodes } from '../model/xstate.ts';
 import type { OwnerDependencies } from './ports.ts';
 import type { JobQueue } from './queue.ts';
 import type { ActorStore } from './store.ts';

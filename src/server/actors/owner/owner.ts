@@ -17,7 +17,7 @@ import type { ActorOperation, IdempotencyKey, Outcome } from '../../wire/operati
 import type { ExecutorLoss } from '../executor/executor.ts';
 import type { ActorReport, JobCause, StepReport } from '../executor/protocol.ts';
 import { parseView, splitName } from '../model/record.ts';
-import { FAILURE_EVENT_TYPES } from '../model/xstate-internals.ts';
+import { FAILURE_EVENT_TYPES } from '../model/xstate.ts';
 import { buildHistoryStep } from '../step/history.ts';
 import { encodeCause } from '../step/recorded-cause.ts';
 import { type StepResult, writesOf } from '../step/result.ts';

@@ -8,7 +8,7 @@ import { ChildIndex } from '../model/details.ts';
 import { isError, isHttpExchange, isRejection, selectFields } from '../model/error-fields.ts';
 import { parseDetails, splitName } from '../model/record.ts';
 import { isLongerThan, MAX_SHOWN_LENGTH } from '../model/values.ts';
-import { REJECTED, RESOLVED } from '../model/xstate-internals.ts';
+import { REJECTED, RESOLVED } from '../model/xstate.ts';
 import { isPacked } from './import.ts';
 import { type StepResult, writesOf } from './result.ts';
 import { type Cause, type Edit, eventTextOf } from './step.ts';

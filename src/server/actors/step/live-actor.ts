@@ -17,8 +17,8 @@ import {
   type TimerRecord,
 } from '../model/record.ts';
 import { createThrowingStub, type Refs, shortText, Unstorable } from '../model/values.ts';
-import type { Actor } from '../model/xstate-internals.ts';
-import * as xstate from '../model/xstate-internals.ts';
+import type { Actor } from '../model/xstate.ts';
+import * as xstate from '../model/xstate.ts';
 import { DerivedKeys } from './keys.ts';
 
 /** The address of an actor: `[name]` for a top-level actor, or `[name, key]` for one of its children. */

@@ -2,6 +2,7 @@ import type { AnyActorLogic, AnyStateMachine, AnyStateNode } from 'xstate';
 import type { Json, JsonText } from '../../../../machines/json.ts';
 import { define } from '../../../core/util/containers.ts';
 import { formatStatePath, isActiveIn } from '../../../core/util/state-paths.ts';
+import type { Snapshot } from '../../../core/xstate/actors.ts';
 import type { ActorRow } from '../../wire/actor-changes.ts';
 import { type DataSource, readData, sharesData } from '../model/child-data.ts';
 import { describeSpawns, describeState } from '../model/declarations.ts';
@@ -19,8 +20,8 @@ import {
   type TimerRecord,
 } from '../model/record.ts';
 import { createThrowingStub, describeError, Unstorable } from '../model/values.ts';
-import type { Actor, Slots, Snapshot } from '../model/xstate-internals.ts';
-import * as xstate from '../model/xstate-internals.ts';
+import type { Actor, Slots } from '../model/xstate.ts';
+import * as xstate from '../model/xstate.ts';
 import type { LiveActor, StoredChildren } from './live-actor.ts';
 import { formatDeclaration } from './matching.ts';
 import { findAddedSystemId, matchMachine, renameTargets } from './upgrade.ts';

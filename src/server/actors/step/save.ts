@@ -15,8 +15,8 @@ import {
   type TimerRecord,
 } from '../model/record.ts';
 import { isLongerThan, type Refs, TooLong, Unstorable } from '../model/values.ts';
-import type { Actor } from '../model/xstate-internals.ts';
-import * as xstate from '../model/xstate-internals.ts';
+import type { Actor } from '../model/xstate.ts';
+import * as xstate from '../model/xstate.ts';
 import { type LiveActor, type LiveChild, MAX_PARTS, TOO_MANY_PARTS } from './live-actor.ts';
 
 /**

@@ -14,6 +14,7 @@ import { stateText } from '../../../core/runtime/plain-data.ts';
 import { createStepper } from '../../../core/runtime/step.ts';
 import { isActiveIn } from '../../../core/util/state-paths.ts';
 import { bytesOfJson } from '../../../core/wire/values.ts';
+import { isRunning, snapshotOf } from '../../../core/xstate/actors.ts';
 import { type ActorRow, measureRow, type OutboxMessage } from '../../wire/actor-changes.ts';
 import { encodeRow } from '../../wire/actor-encoding.ts';
 import { type ActorType, type ActorTypes, knowsEvent, listEventTypes } from '../model/actor-types.ts';
@@ -40,13 +41,11 @@ import { describeError, Unstorable } from '../model/values.ts';
 import {
   END_EVENT_TYPES,
   FAILURE_EVENT_TYPES,
-  isRunning,
   machineOf,
   REJECTED,
   RESOLVED,
   resolveNodes,
-  snapshotOf,
-} from '../model/xstate-internals.ts';
+} from '../model/xstate.ts';
 import { importActor } from './import.ts';
 import { type Address, LiveActor, type StepContext } from './live-actor.ts';
 import { NO_UPGRADE, type Replacement, restore, UnreadableChild } from './restore.ts';

@@ -3,7 +3,7 @@ import type { Json } from '../../../../machines/json.ts';
 import { listStates } from '../../../core/runtime/introspection/machines.ts';
 import { describeSpawns, describeState, statePathOf } from '../model/declarations.ts';
 import type { ChildRecord, Declaration } from '../model/record.ts';
-import { listSpawns } from '../model/xstate-internals.ts';
+import { listSpawns } from '../model/xstate.ts';
 import { type DeclarationChange, matchDeclarations } from './matching.ts';
 
 /** This file has helpers for loading a stored actor after a deploy has changed its machine. */

@@ -1,6 +1,7 @@
 import { type AnyEventObject, type AnyMachineSnapshot, type AnyStateMachine, pathToStateValue } from 'xstate';
 import { withoutConsole } from '../../../core/host/virtual-globals.ts';
 import { listStates } from '../../../core/runtime/introspection/machines.ts';
+import { activeNodes } from '../../../core/xstate/layout.ts';
 import { listChildren } from '../../../tools/paths/children.ts';
 import { eventsIn } from '../../../tools/paths/events.ts';
 import { listUnimplemented, type NamedTransition } from '../../../tools/paths/names.ts';
@@ -137,7 +138,7 @@ function probe(machine: AnyStateMachine, input: Placeholder, placeholders: Place
     for (const { state, isNovel } of queue) {
       if (microsteps > MAX_MICROSTEPS && !isNovel) continue;
       context = state.context;
-      for (const node of state._nodes) visited.add(node);
+      for (const node of activeNodes(state)) visited.add(node);
       for (const event of eventsIn({ machine }, state))
         take(() => recorder.step(state, withPlaceholders(state, event, placeholders)));
     }

@@ -12,7 +12,7 @@ import {
   restingStateOf,
   splitName,
 } from '../../actors/model/record.ts';
-import { REJECTED, RESOLVED } from '../../actors/model/xstate-internals.ts';
+import { REJECTED, RESOLVED } from '../../actors/model/xstate.ts';
 import { hashRow, type RecordedCause } from '../../actors/step/recorded-cause.ts';
 import type { ActorChange, ActorRow, OutboxMessage } from '../../wire/actor-changes.ts';
 import { type IdempotencyKey, isPlainKey } from '../../wire/operations.ts';

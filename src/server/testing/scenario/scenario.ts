@@ -7,7 +7,7 @@ import { createFailure, findExamples } from '../../../tools/paths/events.ts';
 import { ActorTypes, listMachines } from '../../actors/model/actor-types.ts';
 import type { Environment, InvocationResult } from '../../actors/model/environment.ts';
 import { type ChildRecord, nameOf } from '../../actors/model/record.ts';
-import { INLINE_INVOKE } from '../../actors/model/xstate-internals.ts';
+import { INLINE_INVOKE } from '../../actors/model/xstate.ts';
 import { createSimulatedEnvironment } from './environment.ts';
 import type { Examples } from './examples.ts';
 

@@ -1,6 +1,6 @@
 import type { AnyActorRef, AnyMachineSnapshot } from 'xstate';
 import type { NodeActor, NodeStep } from '../../../core/maelstrom/protocol/node-actor.ts';
-import { isActorRef } from '../../../core/maelstrom/protocol/values.ts';
+import { isActorRef } from '../../../core/xstate/actors.ts';
 import { memoize } from './tables.ts';
 
 /** A node at one moment. Its actors go on, so each actor ref is replaced by one whose snapshot is fixed. */

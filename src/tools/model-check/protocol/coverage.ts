@@ -1,4 +1,5 @@
 import type { AnyTransitionDefinition } from 'xstate';
+import { activeNodes } from '../../../core/xstate/layout.ts';
 import {
   type Charts,
   measureCoverage,
@@ -72,7 +73,7 @@ export class SearchCoverage {
     const taken = new Set(Array.from(this.#searched, (transition) => names.get(transition)));
     const unfired = new Set<string>();
     for (const { timerEvents, snapshots } of this.#waiting[bound]) {
-      const states = [...snapshots.values()].flatMap(({ _nodes = [] }) => _nodes);
+      const states = [...snapshots.values()].flatMap((one) => activeNodes(one));
       for (const type of timerEvents.values()) {
         const untaken = states
           .flatMap(({ transitions }) => transitions.get(type) ?? [])

@@ -232,7 +232,13 @@ class ChartProcess implements Process {
     const fields = [...actor.storedJson].map(([name, json]) => `${JSON.stringify(name)}:${json}`);
     const survivor = { stored: `{${fields}}`, calls: actor.lastCallId - FIRST_CALL_ID, draws: this.#draws };
     const { snapshots, pending } = capture(actor);
-    const counters = [this.#index, survivor.calls, survivor.draws, actor.anonymousChildren, this.#uptimeMs];
+    const counters = [
+      this.#index,
+      survivor.calls,
+      survivor.draws,
+      actor.host.anonymousChildren,
+      this.#uptimeMs,
+    ];
     const actors = [...snapshots].map(([path, snapshot]) => [path, identify(snapshot)]);
     const timerEvents = [...actor.timers].map(([name, { event }]) => [name, event.type] as const);
     return {

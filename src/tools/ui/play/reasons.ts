@@ -4,6 +4,7 @@ import { entryAt, isUpToDate } from '../../../../machines/raft/log.ts';
 import type { raftMachine } from '../../../../machines/raft/raft.machine.ts';
 import type { ActorStep } from '../../../core/runtime/chart-actor.ts';
 import { valueText } from '../../../core/util/html/messages.ts';
+import { activeNodes } from '../../../core/xstate/layout.ts';
 import { SENTENCES } from './sentences.ts';
 
 type Snapshot = SnapshotFrom<typeof raftMachine>;
@@ -80,8 +81,8 @@ function confirmedRounds({ context: { reads } }: Snapshot): number {
   return reads.round - reads.pending.length;
 }
 
-function leafOf({ _nodes }: Snapshot): AnyStateNode {
-  return _nodes.find(({ type }) => type === 'atomic') as AnyStateNode;
+function leafOf(snapshot: Snapshot): AnyStateNode {
+  return activeNodes(snapshot).find(({ type }) => type === 'atomic') as AnyStateNode;
 }
 
 /** The fewest eventless transitions from one state to another; undefined if there is no such path. */

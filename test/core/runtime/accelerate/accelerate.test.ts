@@ -14,7 +14,7 @@ import { Plans } from '../../../../src/core/runtime/accelerate/plans.ts';
 import { RecordingCopy } from '../../../../src/core/runtime/accelerate/recording-copy.ts';
 import { MacrostepRun } from '../../../../src/core/runtime/accelerate/run.ts';
 import { createScope } from '../../../../src/core/runtime/accelerate/scope.ts';
-import { internalsOf, type Snapshot } from '../../../../src/core/runtime/accelerate/xstate.ts';
+import { internalsOf, type Snapshot } from '../../../../src/core/xstate/layout.ts';
 import { Pair } from './differential.ts';
 import { Calls } from './user-functions.ts';
 

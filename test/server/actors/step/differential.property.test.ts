@@ -6,7 +6,7 @@ import { withoutTypes } from '../../../../machines/json.ts';
 import { revive } from '../../../../src/client/wire/rich-json.ts';
 import { Prng } from '../../../../src/core/util/prng.ts';
 import { knowsEvent } from '../../../../src/server/actors/model/actor-types.ts';
-import { machineOf, saveHistory } from '../../../../src/server/actors/model/xstate-internals.ts';
+import { machineOf, saveHistory } from '../../../../src/server/actors/model/xstate.ts';
 import { exportActor } from '../../../../src/server/actors/step/export.ts';
 import { packImport } from '../../../../src/server/actors/step/import.ts';
 import { LiveActor } from '../../../../src/server/actors/step/live-actor.ts';

@@ -6,34 +6,37 @@ import {
   type AnyStateMachine,
   type AnyStateNode,
   createActor,
-  Actor as XStateActor,
+  type InspectionEvent,
 } from 'xstate';
 import type { Json } from '../../../../machines/json.ts';
 import { detectInvocationKind, RESOLVED } from '../../../core/runtime/introspection/invocation-kind.ts';
+import {
+  identify,
+  interceptActions,
+  interceptSystem,
+  isSynced,
+  type Snapshot,
+  scopeOf,
+  setLogic,
+  snapshotOf,
+  takenIn,
+} from '../../../core/xstate/actors.ts';
+import { activeNodes, patchActiveNodes, statesById } from '../../../core/xstate/layout.ts';
+import { hasParentField, PLACEHOLDER_LOGIC } from '../../../core/xstate/lazy-child.ts';
 import type { InvocationKind, MachineRecord } from './record.ts';
 
-export { detectInvocationKind, RESOLVED };
+export * from '../../../core/xstate/actors.ts';
+export { completeChild, createLazyChild, deferSnapshot } from '../../../core/xstate/lazy-child.ts';
+export { activeNodes, detectInvocationKind, RESOLVED };
 
 /**
- * This file contains all access to XState internals by durable actors. XState runs the machines, while these functions
- * take over its timers, promise startup and persistence. `test/server/actors/` tests them against the oldest and newest
- * supported XState versions. User machines may load their own copy of XState, so do not use `instanceof` here.
+ * Connects durable actors to XState. XState runs the machines, while these functions take over its timers, promise
+ * startup and persistence. `test/server/actors/` tests them against the oldest and newest supported XState versions.
  */
 
-/** The snapshot of any kind of XState actor. */
-export type Snapshot = { readonly status: string; [field: string]: unknown };
 /** A machine's `snapshot.children`. */
 export type Slots = { [slot: string]: Actor | undefined };
-type Scope = {
-  self: Actor;
-  defer(run: () => void): void;
-  stopChild(child: Actor): void;
-  id: string;
-  sessionId: string;
-  actionExecutor(action: { readonly type: string }): void;
-};
-
-/** An XState actor, including the private fields that this file accesses. */
+/** An XState actor, as durable actors use it. */
 export type Actor = Pick<AnyActorRef, 'start' | 'subscribe' | 'on'> & {
   id: string;
   sessionId: string;
@@ -44,23 +47,6 @@ export type Actor = Pick<AnyActorRef, 'start' | 'subscribe' | 'on'> & {
   readonly system: System;
   readonly options: { id?: string; input?: unknown };
   ref: Actor;
-  readonly mailbox: { _process(event: AnyEventObject): void };
-  readonly _parent: Actor | undefined;
-  readonly _actorScope: Scope;
-  _snapshot: Snapshot;
-  _syncSnapshot: boolean | undefined;
-  _processingStatus: number;
-  _send(event: AnyEventObject): void;
-  _process(event: AnyEventObject): void;
-  _stop(): void;
-};
-
-type InspectionEvent = {
-  readonly type: string;
-  readonly actorRef: Actor;
-  readonly snapshot?: Snapshot;
-  readonly action?: { readonly type: string; readonly params?: { readonly to?: unknown } };
-  readonly _transitions?: readonly { readonly target?: unknown; readonly actions: readonly unknown[] }[];
 };
 
 /** Hooks that intercept the timers, messages and logging of an XState actor system. */
@@ -98,17 +84,7 @@ type System = {
   getOwn: System['getAll'];
   /** XState's original `get`. */
   findOwn: System['get'];
-  _set(systemId: string, actor: Actor): void;
-  _unregister(actor: Actor): void;
-  _relay: SystemHooks['relay'];
-  _sendInspectionEvent(event: InspectionEvent): void;
 };
-
-const RUNNING = 1;
-const STOPPED = 2;
-const PLACEHOLDER_SNAPSHOT: Snapshot = { status: 'active' };
-/** A placeholder logic, for an actor whose real logic is set later. */
-const PLACEHOLDER_LOGIC = { getInitialSnapshot: () => PLACEHOLDER_SNAPSHOT } as unknown as AnyActorLogic;
 
 /** Creates a new XState actor system and returns its root actor. The root's logic must be set later. */
 export function createRoot(name: string, systemId: string | undefined, hooks: SystemHooks): Actor {
@@ -119,33 +95,33 @@ export function createRoot(name: string, systemId: string | undefined, hooks: Sy
   identify(root, name, name);
   const { system } = root;
   const { get } = system;
-  // Install the overrides with `Object.assign`. If a function literal is assigned directly to a property, V8 allocates
-  // it in the old generation, and the closure would keep the step's objects in memory until the next major GC.
   const overrides: Partial<System> = {
     hooks,
     getOwn: system.getAll,
     findOwn: get,
     get: (systemId) => get(systemId) ?? hooks.find(systemId),
-    _relay: (source, target, event) => hooks.relay(source, target, event),
-    _sendInspectionEvent({ type, actorRef, action, snapshot, _transitions = [] }) {
-      if (type === '@xstate.actor') hooks.onActor(actorRef);
-      else if (action?.type === 'xstate.sendTo') hooks.onSendTo(actorRef.ref, action.params?.to);
-      else if (action?.type === 'xstate.stopChild') hooks.onStopChild();
-      else if (type === '@xstate.microstep') {
-        hooks.onMicrostep(
-          actorRef,
-          _transitions.some(({ target, actions }) => target !== undefined || actions.length > 0),
-        );
-        if (snapshot?.status === 'done') stopChildrenOneByOne(actorRef, snapshot);
-      }
-    },
-    scheduler: {
-      schedule: (...given: Parameters<SystemHooks['schedule']>) => hooks.schedule(...given),
-      cancel: (source: Actor, id: unknown) => hooks.cancel(source, String(id)),
-      cancelAll: (source: Actor) => hooks.cancel(source),
-    },
   };
   Object.assign(system, overrides);
+  const inspect = (inspection: InspectionEvent) => {
+    const actor = inspection.actorRef as unknown as Actor;
+    if (inspection.type === '@xstate.actor') hooks.onActor(actor);
+    else if (inspection.type === '@xstate.action') {
+      const { type, params } = inspection.action;
+      if (type === 'xstate.sendTo') hooks.onSendTo(actor.ref, Object(params).to);
+      else if (type === 'xstate.stopChild') hooks.onStopChild();
+    } else if (inspection.type === '@xstate.microstep') {
+      hooks.onMicrostep(
+        actor,
+        takenIn(inspection).some(({ target, actions }) => target !== undefined || actions.length > 0),
+      );
+      if (inspection.snapshot.status === 'done') stopChildrenOneByOne(actor, inspection.snapshot);
+    }
+  };
+  interceptSystem<Actor>(system, (source, target, event) => hooks.relay(source, target, event), inspect, {
+    schedule: (...given: Parameters<SystemHooks['schedule']>) => hooks.schedule(...given),
+    cancel: (source: Actor, id: unknown) => hooks.cancel(source, String(id)),
+    cancelAll: (source: Actor) => hooks.cancel(source),
+  });
   return root;
 }
 
@@ -156,7 +132,8 @@ const FEW_CHILDREN = 16;
  * Stops the children of a machine that has just finished. XState would do so next, but it copies `snapshot.children`
  * for each child, which takes two seconds for 1,000 of them. So it gets one child at a time here, and then sees none.
  */
-function stopChildrenOneByOne({ _actorScope: scope }: Actor, snapshot: Snapshot): void {
+function stopChildrenOneByOne(actor: Actor, snapshot: Snapshot): void {
+  const scope = scopeOf(actor);
   const { children, machine } = snapshot as Snapshot & { children: Slots; machine: AnyStateMachine };
   const all = Object.values(children);
   if (all.length <= FEW_CHILDREN) return;
@@ -203,177 +180,39 @@ export function createChild(parent: Actor, logic = PLACEHOLDER_LOGIC, options: o
   return createActor(logic, { ...options, parent: parent as unknown as AnyActorRef }) as unknown as Actor;
 }
 
-/**
- * A ref to a stored child that has not been loaded. It has only the child's identity, and costs far less than an actor.
- * The first use of any other field calls `load`, which must pass the ref to `completeChild`.
- */
-class LazyChild {
-  readonly id: string;
-  readonly sessionId: string;
-  readonly system: System;
-  readonly _parent: Actor;
-  readonly #load: (child: Actor) => void;
-
-  constructor(parent: Actor, id: string, sessionId: string, load: (child: Actor) => void) {
-    this.id = id;
-    this.sessionId = sessionId;
-    this.system = parent.system;
-    this._parent = parent;
-    this.#load = load;
-  }
-
-  static {
-    const loaded = (child: LazyChild) => {
-      child.#load(child as unknown as Actor);
-      return child;
-    };
-    Object.setPrototypeOf(LazyChild.prototype, XStateActor.prototype);
-    for (const field of Object.keys(createActor(PLACEHOLDER_LOGIC))) {
-      if (['id', 'sessionId', 'system', '_parent'].includes(field)) continue;
-      Object.defineProperty(LazyChild.prototype, field, {
-        get() {
-          return Reflect.get(loaded(this), field);
-        },
-        set(value) {
-          Reflect.set(loaded(this), field, value);
-        },
-      });
-    }
-  }
-}
-
-/** @see LazyChild */
-export function createLazyChild(
-  parent: Actor,
-  id: string,
-  sessionId: string,
-  load: (child: Actor) => void,
-): Actor {
-  return new LazyChild(parent, id, sessionId, load) as unknown as Actor;
-}
-
-/**
- * Turns a lazy child into an actor with a placeholder logic. It remains the same object, because XState compares refs
- * by identity. A constructor cannot run on an existing object, so the child takes over the fields of a new actor.
- */
-export function completeChild(child: Actor): void {
-  const { id, sessionId } = child;
-  const donor = createChild(child._parent!);
-  const { stopChild } = donor._actorScope;
-  donor.ref = child;
-  Object.setPrototypeOf(child, XStateActor.prototype);
-  Object.assign(child, donor, { send: XStateActor.prototype.send.bind(child as never) });
-  identify(child, id, sessionId);
-  child.mailbox._process = child._process.bind(child);
-  Object.assign(child._actorScope, {
-    self: child,
-    stopChild: (one: Actor) => (one._parent === child ? one._stop() : stopChild(one)),
-  });
-  // The functions of the scope still read the donor's status, to decide whether an action runs now or after the start.
-  donor._processingStatus = RUNNING;
-}
-
-/** Makes the first read of an actor's snapshot call `load`, which must pass the actor to `setLogic`. */
-export function deferSnapshot(actor: Actor, load: () => void): void {
-  const set = (value: Snapshot) => Object.defineProperty(actor, '_snapshot', { value, writable: true });
-  const get = () => {
-    set(PLACEHOLDER_SNAPSHOT);
-    load();
-    return actor._snapshot;
-  };
-  Object.defineProperty(actor, '_snapshot', { get, set });
-}
-
 export function childrenOf(actor: Actor): Slots {
-  return (actor._snapshot.children ?? {}) as Slots;
-}
-
-/** Lets `system.get` find a child, without loading it. */
-export function register(child: Actor, systemId: string): void {
-  child.system._set(systemId, child);
+  return (snapshotOf(actor).children ?? {}) as Slots;
 }
 
 /** Returns the `SystemHooks` of an actor's system, or undefined if `value` is not an actor in a `createRoot` system. */
 export function hooksOf(value: object): SystemHooks | undefined {
-  return Object.hasOwn(value, '_parent') ? (value as Partial<Actor>).system?.hooks : undefined;
-}
-
-export function identify(actor: Actor, id: string, sessionId: string): void {
-  actor.id = actor._actorScope.id = id;
-  actor.sessionId = actor._actorScope.sessionId = sessionId;
-}
-
-export function parentOf(actor: Actor): Actor | undefined {
-  return actor._parent;
-}
-
-/** Reports whether the actor was created without an explicit id. */
-export function lacksId(actor: Actor): boolean {
-  return actor.options.id === undefined;
-}
-
-export function isRunning(actor: Actor): boolean {
-  return actor._processingStatus === RUNNING;
+  return hasParentField(value) ? (value as Partial<Actor>).system?.hooks : undefined;
 }
 
 /** Returns a child's registered `systemId`, and whether it reports its snapshots to its parent. */
 export function linksOf(actor: Actor): { readonly systemId: string | undefined; readonly isSynced: boolean } {
   const { systemId, system } = actor;
   const isRegistered = systemId !== undefined && system.findOwn(systemId) === actor;
-  return { systemId: isRegistered ? systemId : undefined, isSynced: actor._syncSnapshot === true };
-}
-
-export function link(actor: Actor, systemId: string | undefined, isSynced: boolean): void {
-  actor.systemId = systemId;
-  actor._syncSnapshot = isSynced;
-}
-
-/** Marks an actor as stopped. Only for actors that were never started. */
-export function markEnded(actor: Actor): void {
-  actor._processingStatus = STOPPED;
-}
-
-/** Stops a child, unless it has ended, and frees its `systemId`. */
-export function stop(child: Actor): void {
-  if (child._processingStatus === STOPPED) return;
-  child.system._unregister(child);
-  child._stop();
-}
-
-/** Puts an event in an actor's mailbox. The actor processes it synchronously unless it is already processing one. */
-export function post(actor: Actor, event: AnyEventObject): void {
-  // Do not send to a stopped actor. XState's development build would log a warning, and some versions throw if the
-  // event cannot be serialized as JSON.
-  if (actor._processingStatus !== STOPPED) actor._send(event);
-}
-
-/** Returns the actor's internal snapshot, bypassing `getSnapshot`, which `CommittedRefs` may have patched. */
-export function snapshotOf(actor: Actor): Snapshot {
-  return actor._snapshot;
-}
-
-/** Sets the logic and snapshot of a placeholder actor. */
-export function setLogic(actor: Actor, logic: AnyActorLogic, snapshot: Snapshot): void {
-  actor.logic = logic;
-  actor._snapshot = snapshot;
+  return { systemId: isRegistered ? systemId : undefined, isSynced: isSynced(actor) };
 }
 
 /** Sets the logic of a placeholder actor, and computes its initial snapshot. */
 export function initialize(actor: Actor, logic: AnyActorLogic, input: unknown): void {
   actor.options.input = input;
-  Object.assign(actor, { logic, _snapshot: undefined });
-  actor._snapshot = logic.getInitialSnapshot(actor._actorScope as never, input);
+  setLogic(actor, logic, undefined);
+  setLogic(actor, logic, logic.getInitialSnapshot(scopeOf(actor), input));
 }
 
 /** Restores the snapshot of a non-machine actor, such as a promise or reducer, from its persisted form. */
 export function restoreSnapshot(actor: Actor, logic: AnyActorLogic, persisted: Snapshot): Snapshot {
-  return logic.restoreSnapshot?.(persisted as never, actor._actorScope as never) ?? persisted;
+  return logic.restoreSnapshot?.(persisted as never, scopeOf(actor)) ?? persisted;
 }
 
 /** Makes the actor skip user-defined actions. XState's built-in actions still run. */
-export function skipOwnActions({ _actorScope: scope }: Actor): void {
-  const execute = scope.actionExecutor;
-  scope.actionExecutor = (action) => (action.type.startsWith('xstate.') ? execute(action) : undefined);
+export function skipOwnActions(actor: Actor): void {
+  interceptActions(actor, (action, execute) =>
+    action.type.startsWith('xstate.') ? execute(action) : undefined,
+  );
 }
 
 /** Returns the state machine that `logic` is or wraps, or null for any other kind of logic. */
@@ -431,7 +270,7 @@ function listActions(machine: AnyStateMachine): readonly (readonly [location: st
   const lists = Object.entries(machine.implementations.actions).map(
     ([name, action]): [string, readonly unknown[]] => [name, [action]],
   );
-  for (const node of idMapOf(machine).values()) {
+  for (const node of statesById(machine).values()) {
     const transitions = [...node.transitions, ['always', node.always ?? []] as const];
     lists.push([`${node.id} entry`, node.entry], [`${node.id} exit`, node.exit]);
     for (const [event, eventTransitions] of transitions)
@@ -440,13 +279,9 @@ function listActions(machine: AnyStateMachine): readonly (readonly [location: st
   return lists as [string, readonly Spawn[]][];
 }
 
-function idMapOf(machine: AnyStateMachine): ReadonlyMap<string, AnyStateNode> {
-  return (machine as unknown as { readonly idMap: ReadonlyMap<string, AnyStateNode> }).idMap;
-}
-
 /** Looks up a state node by id. Unlike XState's `getStateNodeById`, this supports ids that contain dots. */
 export function stateById(machine: AnyStateMachine, id: string): AnyStateNode | undefined {
-  return idMapOf(machine).get(id);
+  return statesById(machine).get(id);
 }
 
 /**
@@ -483,10 +318,6 @@ export function resolveNodes(machine: AnyStateMachine, value: Json): readonly An
   }
 }
 
-export function activeNodes(snapshot: object): readonly AnyStateNode[] {
-  return (snapshot as Partial<AnyMachineSnapshot>)._nodes ?? [];
-}
-
 /** Returns the event types of the `after`s in a snapshot's active states. */
 export function listAfters(snapshot: object): ReadonlySet<string> {
   return new Set(activeNodes(snapshot).flatMap(({ after }) => after.map(({ eventType }) => eventType)));
@@ -516,7 +347,7 @@ export function saveOrder(snapshot: Snapshot): MachineRecord['order'] {
 export function restoreOrder(snapshot: Snapshot, order: MachineRecord['order']): object {
   if (order === undefined) return {};
   const rankOf = ({ id }: AnyStateNode) => (order.includes(id) ? order.indexOf(id) : order.length);
-  return { _nodes: activeNodes(snapshot).toSorted((a, b) => rankOf(a) - rankOf(b)) };
+  return patchActiveNodes(activeNodes(snapshot).toSorted((a, b) => rankOf(a) - rankOf(b)));
 }
 
 /** The type of XState's internal event for a promise that has rejected. */
@@ -558,13 +389,14 @@ export type Work = { receive(event: AnyEventObject): void; stop(): void };
 
 /** Starts an invoked child's asynchronous work. Any events that it sends are passed to `SystemHooks.relay`. */
 export function startWork(actor: Actor, logic: AnyActorLogic): Work {
-  const scope = actor._actorScope as never;
-  logic.start?.(actor._snapshot, scope);
+  const scope = scopeOf(actor);
+  logic.start?.(snapshotOf(actor), scope);
   return {
-    receive: (event) => void logic.transition(actor._snapshot, actor.system.hooks?.withOwnRefs(event), scope),
+    receive: (event) =>
+      void logic.transition(snapshotOf(actor), actor.system.hooks?.withOwnRefs(event), scope),
     stop() {
-      const before = actor._snapshot;
-      actor._snapshot = { ...before, status: 'stopped' };
+      const before = snapshotOf(actor);
+      setLogic(actor, actor.logic, { ...before, status: 'stopped' });
       logic.transition(before, STOP_EVENT, scope);
     },
   };

@@ -1,8 +1,8 @@
-import type { AnyActorScope, AnyMachineSnapshot, AnyStateMachine, EventObject } from 'xstate';
+import type { AnyActorScope, AnyMachineSnapshot, AnyStateMachine, AnyStateNode, EventObject } from 'xstate';
 
 /**
- * This file declares the types of the XState internals that the accelerator uses. XState does not promise to keep them,
- * so differential tests compare the accelerator's results with those of stock XState.
+ * The private fields of XState's machines, snapshots and built-in actions. XState does not promise to keep them, so
+ * differential tests compare the results of all code that uses them with those of stock XState.
  */
 
 /** The first argument that XState passes to a user's action, and to the `resolve` method of a built-in one. */
@@ -79,7 +79,6 @@ export type Snapshot = {
 
 export type Machine = {
   readonly id: string;
-  readonly idMap: ReadonlyMap<string, StateNode>;
   options: { readonly maxIterations?: number } | undefined;
   implementations: {
     readonly actions: { readonly [name: string]: unknown };
@@ -94,6 +93,14 @@ export function internalsOf(machine: AnyStateMachine): Machine {
   return machine as unknown as Machine;
 }
 
+/** The active states of a snapshot, in the order of entry. Only a machine has any. */
+export const activeNodes = <Node = AnyStateNode>(snapshot: object): readonly Node[] =>
+  (snapshot as { _nodes?: Node[] })._nodes ?? [];
+/** The part of a snapshot that lists its active states. */
+export const patchActiveNodes = <Node>(nodes: readonly Node[]) => ({ _nodes: nodes });
+export const statesById = <Node = AnyStateNode>(machine: object): ReadonlyMap<string, Node> =>
+  Object(machine).idMap;
+
 /** Lists the transitions of a state, including eventless ones. Their order is the same in every copy of a machine. */
 export function listTransitions({ transitions, always = [] }: StateNode): XStateTransition[] {
   return [...transitions.values(), always].flat();
@@ -104,28 +111,46 @@ export function mapHistory<T>({ historyValue }: Snapshot, map: (node: StateNode)
   return Object.fromEntries(Object.entries(historyValue).map(([id, nodes]) => [id, nodes.map(map)]));
 }
 
-/**
- * Copies a snapshot with another context. All fields are written out, because spreading a snapshot takes V8 ten times
- * as long.
- */
-export function withContext<S extends AnyMachineSnapshot>(snapshot: S, context: S['context']): S {
-  const from = snapshot as unknown as Snapshot;
-  const like: Snapshot = {
-    status: from.status,
-    output: from.output,
-    error: from.error,
-    machine: from.machine,
+/** Builds a snapshot of the same machine. All fields are written out, because a spread takes V8 ten times as long. */
+export function createSnapshot(
+  like: Snapshot,
+  states: Pick<Snapshot, 'value' | 'tags' | 'historyValue'> & { readonly nodes?: readonly StateNode[] },
+  context: object,
+  children = like.children,
+  status = like.status,
+  output = like.output,
+): Snapshot {
+  return {
+    status,
+    output,
+    error: like.error,
+    machine: like.machine,
     context,
-    _nodes: from._nodes,
-    value: from.value,
-    tags: from.tags,
-    children: from.children,
-    historyValue: from.historyValue,
-    matches: from.matches,
-    hasTag: from.hasTag,
-    can: from.can,
-    getMeta: from.getMeta,
-    toJSON: from.toJSON,
+    _nodes: states.nodes ?? like._nodes,
+    value: states.value,
+    tags: states.tags,
+    children,
+    historyValue: states.historyValue,
+    matches: like.matches,
+    hasTag: like.hasTag,
+    can: like.can,
+    getMeta: like.getMeta,
+    toJSON: like.toJSON,
   };
-  return like as unknown as S;
+}
+
+export function withContext<S extends AnyMachineSnapshot>(snapshot: S, context: S['context']): S {
+  return createSnapshot(snapshot as never, snapshot as never, context) as never;
+}
+
+/**
+ * Keeps some types of events out of the cache of transitions, in this state and its descendants. Each state caches its
+ * transitions for every type for ever, so types that contain the id of a child would fill the memory.
+ */
+export function bypassCache(state: AnyStateNode, types: RegExp): void {
+  const next = Reflect.get(state, 'next');
+  Reflect.set(state, 'next', (snapshot: AnyMachineSnapshot, event: EventObject) =>
+    next.call(types.test(event.type) ? Object.create(state) : state, snapshot, event),
+  );
+  for (const inner of Object.values(state.states)) bypassCache(inner, types);
 }
