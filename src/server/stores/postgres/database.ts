@@ -17,7 +17,7 @@ import { isAway, type Use } from './host.ts';
 import { fenceOutdatedWorkers, type Installed, migrate, needsMigration, readInstalled } from './migrate.ts';
 import type { PostgresPool } from './pool.ts';
 import { Primary } from './primary.ts';
-import { queryReadCommitted } from './read-committed.ts';
+import { queryReadCommitted, REQUIRED_SETTINGS } from './read-committed.ts';
 import { parseUrl } from './url.ts';
 
 class StatementTimeout extends Error {
@@ -198,7 +198,9 @@ export class Database {
    */
   transaction<T>(mode: string, idleMs: number, run: (query: Query) => Promise<T>): Promise<T> {
     return this.#with('transactions', 10 * READ_MS, async (query) => {
-      await query(`begin isolation level ${mode}; set local idle_in_transaction_session_timeout = ${idleMs}`);
+      await query(
+        `begin isolation level ${mode}; set local idle_in_transaction_session_timeout = ${idleMs}; ${REQUIRED_SETTINGS}`,
+      );
       const result = await run(query);
       await query('commit');
       return result;

@@ -4,10 +4,21 @@ import pg from 'pg';
 const { prepareValue } = (pg as unknown as { utils: { prepareValue(value: unknown): unknown } }).utils;
 
 /**
+ * Overrides, for one transaction, the settings of the server, the role or the pool on which a guarantee depends:
+ * - A cancelled wait for a standby is reported only by a warning.
+ * - A commit must wait for the disk, and for that of a synchronous standby. Only `remote_apply` is stronger than `on`.
+ * - Numbers must not be rounded, and texts and arrays must be read as they were written.
+ */
+export const REQUIRED_SETTINGS = `select set_config('client_min_messages', 'warning', true),
+  set_config('synchronous_commit', case current_setting('synchronous_commit') when 'remote_apply' then 'remote_apply' else 'on' end, true),
+  set_config('extra_float_digits', '3', true), set_config('standard_conforming_strings', 'on', true),
+  set_config('array_nulls', 'on', true)`;
+
+/**
  * Runs one statement in its own READ COMMITTED transaction, regardless of the database's default isolation level. The
  * SQL functions of the schema need that level: at a higher one, concurrent workers abort each other.
  *
- * BEGIN, the statement and COMMIT are sent in one write, so they cost one round trip, and a frozen worker holds no
+ * BEGIN, the settings, the statement and COMMIT are sent in one write, so they cost one round trip, and a frozen worker holds no
  * lock. A session-level setting would not work through PgBouncer, and would affect an application's shared pool.
  *
  * After an error the transaction stays open, so the caller must close the connection.
@@ -19,12 +30,13 @@ export function queryReadCommitted(
   return new Promise((resolve, reject) => {
     const query = new pg.Query(config, (error, results) => {
       if (error) return reject(error);
-      const [, result] = results as unknown as [begin: unknown, pg.QueryResult, commit: unknown];
+      const [, , result] = results as unknown as [begin: unknown, settings: unknown, pg.QueryResult];
       resolve(result);
     });
     const submit = (connection: pg.Connection) => {
       connection.stream.cork();
       send(connection, { text: 'begin isolation level read committed' });
+      send(connection, { text: REQUIRED_SETTINGS });
       send(connection, config);
       send(connection, { text: 'commit' });
       connection.sync();
