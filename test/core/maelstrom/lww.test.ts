@@ -207,15 +207,38 @@ describe('a node of the conflict store', () => {
     expect(answers).toEqual([
       { type: 'write_ok', vc: { c1: 1 } },
       { type: 'set_mode_ok' },
-      { type: 'error', code: 20, text: 'Key not found' },
+      { type: 'error', code: 22, text: 'the key "x" has a value only in mode vv; read it with vv_read' },
       { type: 'write_ok', ts: expect.any(Number) },
       { type: 'vv_read_ok', values, conflict: false },
       { type: 'set_mode_ok' },
       { type: 'kv_read_ok', key: 'x', values, conflict: false },
       { type: 'kv_delete_ok', vc: expect.any(Object) },
-      { type: 'kv_read_ok', key: 'x', values: [], conflict: false },
+      { type: 'error', code: 22, text: expect.stringContaining('has a value only in mode lww') },
       { type: 'set_mode_ok' },
       { type: 'kv_read_ok', key: 'x', value: 'l', ts: expect.any(Number) },
+    ]);
+  });
+
+  it('calls a key missing only if neither mode has a value', async () => {
+    const node = start();
+    node.init();
+    const read = { type: 'vv_read', key: 'x' };
+    const answers = await ask(
+      node,
+      { type: 'kv_merge', entries: { x: { value: 'kept', ts: 1 } } },
+      read,
+      { type: 'kv_delete', key: 'x' },
+      read,
+      { type: 'vv_write', key: 'x', value: 'kept' },
+      { type: 'kv_read', key: 'x' },
+      { type: 'vv_delete', key: 'x', context: { c1: 1 } },
+      { type: 'kv_read', key: 'x' },
+    );
+    expect(answers.filter((_, position) => position % 2 === 1)).toMatchObject([
+      { code: 22, text: expect.stringContaining('only in mode lww') },
+      { type: 'vv_read_ok', values: [] },
+      { code: 22, text: expect.stringContaining('only in mode vv') },
+      { code: 20, text: 'Key not found' },
     ]);
   });
 

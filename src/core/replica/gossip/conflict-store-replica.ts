@@ -14,7 +14,7 @@ import type { ClientRequest, ClientResponse, NodeMessage } from '../../../../mac
 import type { NodeOutcome } from '../../../../machines/operations.ts';
 import { includes } from '../../../../machines/register/lineage.ts';
 import type { LwwEntry } from '../../../../machines/register/lww-entry.ts';
-import { contextOf, eventOf, type Versions } from '../../../../machines/register/versions.ts';
+import { contextOf, eventOf, read, type Versions } from '../../../../machines/register/versions.ts';
 import { emit } from '../../runtime/chart-actor.ts';
 import { PersistFirst } from '../../runtime/persist-first.ts';
 import type { DiskFailure, Ports } from '../../runtime/ports.ts';
@@ -557,6 +557,7 @@ export class ConflictStoreReplica implements Replica {
   #readEntry(key: Json): NodeOutcome {
     const outcome = this.#registers.readEntry(canonical(key));
     if (outcome.type === 'entry') return { type: 'entry', key, value: outcome.value, ts: outcome.ts };
+    if (read(this.versions(canonical(key))).length > 0) return createOtherModeError(key, 'vv');
     return { type: 'error', code: ERROR.keyDoesNotExist, text: 'Key not found' };
   }
 
@@ -600,8 +601,18 @@ export class ConflictStoreReplica implements Replica {
   }
 
   #readSiblings(reply: 'kv_read_ok' | 'vv_read_ok', key: Json): NodeOutcome {
-    return { type: 'siblings', reply, key, values: this.#registers.readVersions(canonical(key)) };
+    const name = canonical(key);
+    const values = this.#registers.readVersions(name);
+    if (values.length === 0 && this.entry(name)?.deleted === false) return createOtherModeError(key, 'lww');
+    return { type: 'siblings', reply, key, values };
   }
+}
+
+/** The error for a read that would call a key missing, although the key's other register has a value. */
+function createOtherModeError(key: Json, mode: Mode): NodeOutcome {
+  const request = mode === 'vv' ? 'vv_read' : 'kv_read after set_mode lww';
+  const text = `the key ${canonical(key).slice(0, 60)} has a value only in mode ${mode}; read it with ${request}`;
+  return { type: 'error', code: ERROR.preconditionFailed, text };
 }
 
 function describeForeignNode(
