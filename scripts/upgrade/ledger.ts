@@ -108,7 +108,7 @@ export class Ledger {
     for (let attempt = number; ; attempt += 1) {
       const url = this.#urls[attempt % this.#urls.length] + path;
       const response = await askPlainly(url, method, JSON.stringify(body), headers).catch(() => null);
-      if (response?.status === 200) break;
+      if (response?.status === 200 || response?.status === 202) break;
       const mayRetry = response === null || response.status === 503 || response.status === 504;
       assert.ok(
         mayRetry && monotonicMs() < startMs + DEADLINE_MS,

@@ -34,8 +34,9 @@ export type WriteOptions = ChangeOptions & {
    */
   readonly context?: string | undefined;
   /**
-   * Conflict store only: the number of nodes that must have the write on disk before it succeeds; 1 by default. If they
-   * do not confirm it before the deadline, the call fails with `applied: 'unknown'`.
+   * Conflict store only: the number of nodes that must have the write on disk before it succeeds. If they do not
+   * confirm it before the deadline, the call fails with `applied: 'unknown'`. Without this option, the write waits briefly
+   * for a majority, and otherwise succeeds with `underReplicated`.
    */
   readonly copies?: number | undefined;
 };
@@ -149,6 +150,7 @@ export class Cluster<A extends Machines = Machines> {
     const headers = buildHeaders(options.ifUnchanged, options.context);
     const request = { type: 'delete', key, method: 'DELETE', ...buildTarget(key, options), headers } as const;
     const reply = await perform(this.#connection, request, options, scheduling);
+    // A node of format 24 responds with 200, and deletes nothing.
     if (reply.mode === 'vv' && options.context === undefined) {
       throw new RequestFailed(
         { ...request, applied: false, status: 400, node: undefined, attempts: 1 },
@@ -423,7 +425,7 @@ export class Cluster<A extends Machines = Machines> {
   }
 }
 
-/** A write with `copies` waits for other nodes, which may be unreachable. */
+/** A write with `copies` may wait for unreachable nodes until its deadline. */
 function chooseLane({ copies = 1 }: WriteOptions) {
   return copies > 1 ? 'slow writes' : 'writes';
 }
@@ -448,8 +450,12 @@ function buildHeaders(
 }
 
 /** What identifies a change: its index, and in the conflict store its timestamp or its context. */
-function readStamp({ index, mode, body }: ServedReply): Pick<Entry<unknown>, 'index' | 'ts' | 'context'> {
+function readStamp({ status, index, mode, body }: ServedReply): Omit<Entry<unknown>, 'key' | 'value'> {
   if (mode === null) return { index };
   const { ts, context } = body as { readonly ts: number; readonly context: string };
-  return mode === 'vv' ? { index, context } : { index, ts };
+  return {
+    index,
+    ...(mode === 'vv' ? { context } : { ts }),
+    ...(status === 202 && { underReplicated: true }),
+  };
 }

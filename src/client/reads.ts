@@ -24,6 +24,11 @@ export type Entry<T> = {
    * write may lose to one.
    */
   readonly stale?: true;
+  /**
+   * Conflict store only: the node has this write on disk, but no majority has confirmed it. It is replicated when the
+   * nodes reach each other, and lost if that disk fails first. Do not repeat it.
+   */
+  readonly underReplicated?: true;
 };
 
 export type ReadOptions = CallOptions & { readonly consistency?: Consistency | undefined };

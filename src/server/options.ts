@@ -49,8 +49,8 @@ export type NodeOptions = {
    */
   readonly manualInit?: boolean | undefined;
   /**
-   * Runs the leaderless conflict store instead of Raft. Every node then accepts reads and writes without contacting
-   * other nodes. See docs/conflict-store.md.
+   * Runs the leaderless conflict store instead of Raft. Every node then accepts reads and writes, even if it reaches
+   * no other node. See docs/conflict-store.md.
    */
   readonly workload?: 'lww-kv' | undefined;
   /**

@@ -29,6 +29,8 @@ const PREFIX = '/kv/';
 const MEETING_MS = 1500;
 /** How long a write waits for its copies. With `Actorum-Timeout-Ms`, it leaves a part of that time for the response. */
 const COPIES_TIMEOUT = { defaultMs: 5000, maxMs: 60_000, share: 0.9 } as const;
+/** How long a write without `copies` waits for a majority. Its 202 must arrive well before the client's deadline. */
+const MAJORITY_TIMEOUT = { maxMs: 2000, share: 0.5 } as const;
 const PARAMETERS = {
   'kv.read': [],
   'kv.write': QUERIES.conflictWrite,
@@ -150,6 +152,10 @@ function writeKey(node: ConflictNode, key: string, call: Call) {
 }
 
 async function deleteKey(node: ConflictNode, key: string, call: Call) {
+  if (node.mode === 'vv' && call.request.headers['actorum-context'] === undefined)
+    throw malformed(
+      'in mode vv a deletion removes only the values that its context has seen; read the key, and pass the `context` of that read, over HTTP in Actorum-Context',
+    );
   const context = parseContext(node, key, call.request);
   const deleted = change(node, call, { type: 'kv_delete', key, context }, ENVELOPE_BYTES);
   if (node.mode === 'lww') return deleted;
@@ -207,12 +213,12 @@ function describeRegister(node: ConflictNode, key: string): Register {
 }
 
 /**
- * Parses the parameter `copies`. Returns null if this node's own disk is enough.
+ * Parses the parameter `copies`. Returns null without it.
  * @throws HttpError 400 if the cluster has fewer members, and 503 if this node reaches fewer
  */
 function parseCopies(node: ConflictNode, request: FastifyRequest): CopyRequest | null {
-  const { copies: text = '1' } = parseQuery(request, QUERIES.conflictWrite);
-  if (text === '1') return null;
+  const { copies: text } = parseQuery(request, QUERIES.conflictWrite);
+  if (text === undefined) return null;
   const [copies, members] = [Number(text), node.nodes.length];
   if (!/^[1-9]\d*$/.test(text) || copies > members)
     throw malformed(
@@ -226,8 +232,24 @@ function parseCopies(node: ConflictNode, request: FastifyRequest): CopyRequest |
       `copies is ${copies}, and ${node.id} cannot reach ${unreachable.join(', ')}; try another node, or ask for fewer copies`,
     );
   const { defaultMs, maxMs, share } = COPIES_TIMEOUT;
-  const leftMs = Math.max(0, parseDeadline(request) - monotonicMs());
+  const leftMs = getTimeLeftMs(request);
   return { copies, timeoutMs: Number.isFinite(leftMs) ? Math.min(maxMs, share * leftMs) : defaultMs };
+}
+
+/** What a write without `copies` waits for. It gets no time if this node knows that too many peers are down or full. */
+function chooseMajority(node: ConflictNode, request: FastifyRequest): CopyRequest {
+  const copies = Math.floor(node.nodes.length / 2) + 1;
+  const receivers = node.listReachablePeers().filter(({ space }) => space === 'free');
+  const { maxMs, share } = MAJORITY_TIMEOUT;
+  return {
+    copies,
+    timeoutMs: 1 + receivers.length < copies ? 0 : Math.min(maxMs, share * getTimeLeftMs(request)),
+  };
+}
+
+/** The time until the deadline of a request; infinite without one. */
+function getTimeLeftMs(request: FastifyRequest): number {
+  return Math.max(0, parseDeadline(request) - monotonicMs());
 }
 
 async function change(
@@ -236,17 +258,19 @@ async function change(
   op: Extract<StoreOperation, { type: 'kv_write' | 'kv_delete' }> & { readonly key: string },
   bytes: number,
 ) {
-  const wanted = parseCopies(node, request);
+  const required = parseCopies(node, request);
+  const wanted = required ?? chooseMajority(node, request);
   const shortage = node.findShortage(op.key, 'value' in op);
   if (shortage !== null) throw unavailable(shortage);
   const written = node.request(token === null ? op : { ...op, isInSession: true }, bytes);
   const newToken = node.issueToken(token ?? []);
-  const copied = wanted && node.awaitCopies(op.key, wanted);
+  const copied = wanted.copies > 1 && wanted.timeoutMs > 0 ? node.awaitCopies(op.key, wanted) : 1;
   const outcome = await written;
-  if (wanted !== null && outcome.type !== 'error') {
-    const count = await copied;
+  const count = outcome.type === 'error' ? null : await copied;
+  if (count !== null && count < wanted.copies) {
     const text = `only ${count} of ${wanted.copies} copies were confirmed in time. The write is on the disk of ${node.id}, and may still reach the others; read the key before you repeat it`;
-    if (count !== wanted.copies) throw operationFailed({ code: ERROR.timeout, text });
+    if (required !== null) throw operationFailed({ code: ERROR.timeout, text });
+    reply.code(202);
   }
   if (outcome.type !== 'error') reply.header(SESSION, newToken);
   if (outcome.type === 'stamped') return { ts: outcome.ts };

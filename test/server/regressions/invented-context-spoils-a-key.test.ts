@@ -65,7 +65,7 @@ it('a node that trusts contexts limits their writers', async () => {
     return { method: 'DELETE', path: '/kv/cart', headers: { 'actorum-context': unverifiable } };
   });
   const { body } = await cluster.ask('n1', 'POST', '/batch', calls);
-  expect(body[0].status).toBe(200);
+  expect(body[0].status).toBe(202);
   expect(body.at(-1).body.text).toContain('the limit is 1000');
 });
 

@@ -96,7 +96,7 @@ describe('mode vv', () => {
       body: { applied: false },
     });
     const a = await ask(n1, 'PUT /kv/k', 'a');
-    expect(a).toEqual({ status: 200, body: { context: expect.any(String) } });
+    expect(a).toEqual({ status: 202, body: { context: expect.any(String) } });
     await ask(n1, 'PUT /kv/k', 'b');
     await n1.stop();
 
@@ -128,7 +128,10 @@ describe('mode vv', () => {
     const a = await ask(node, 'PUT /kv/k', 'a');
     const b = await ask(node, 'PUT /kv/k', 'b');
     expect(await state()).toBe('conflicted');
-    expect((await ask(node, 'DELETE /kv/k')).body.remaining).toBe(2);
+    expect(await ask(node, 'DELETE /kv/k')).toMatchObject({
+      status: 400,
+      body: { applied: false, text: expect.stringContaining('Actorum-Context') },
+    });
     expect((await ask(node, 'DELETE /kv/k', undefined, withContext(a))).body.remaining).toBe(1);
     expect(await state()).toBe('settled');
     await ask(node, 'DELETE /kv/k', undefined, withContext(b));
@@ -279,7 +282,7 @@ describe.each(['lww', 'vv'] as const)('in mode %s', (mode) => {
     for (const copies of ['0', '3', '1.5', '02', 'all', ''])
       expect((await ask(n1, `PUT /kv/k?copies=${copies}`, 1)).body.text).toContain('from 1 to 2');
     const tooMany = { copies: 3 };
-    await expect(client.delete('k', tooMany)).rejects.toThrow('from 1 to 2');
+    await expect(client.delete('k', { context, ...tooMany })).rejects.toThrow('from 1 to 2');
     await expect(
       mode === 'vv' ? client.merge('k', () => 1, tooMany) : client.put('k', 1, tooMany),
     ).rejects.toThrow('from 1 to 2');
@@ -289,6 +292,34 @@ describe.each(['lww', 'vv'] as const)('in mode %s', (mode) => {
       body: { applied: 'unknown', text: expect.stringContaining('only 1 of 2 copies') },
     });
     expect((await client.get('k')).value).toBe('b');
+  });
+
+  it('responds with 200 when a majority has a change, and otherwise keeps it and responds with 202', async () => {
+    const [n1, n2] = await startPair({ mode, gossipIntervalMs: 2500 });
+    const client = connect(n1.url, { deadlineMs: PATIENT.timeout });
+    onTestFinished(() => client.close());
+    const awaitCopies = vi.spyOn(ConflictNode.prototype, 'awaitCopies');
+    onTestFinished(() => awaitCopies.mockRestore());
+    // On a busy machine, the peer may confirm too late.
+    let key = 0;
+    await expect.poll(() => client.put(`k${++key}`, 1), PATIENT).not.toHaveProperty('underReplicated');
+    expect((await ask(n2, `GET /kv/k${key}`)).status).toBe(200);
+
+    const silence = vi.spyOn(ConflictNode.prototype, 'receive').mockReturnValue();
+    onTestFinished(() => silence.mockRestore());
+    const [put, other] = await Promise.all([client.put('a', 1), client.put('b', 2)]);
+    expect([put.underReplicated, other.underReplicated]).toEqual([true, true]);
+    expect((await ask(n1, 'PUT /kv/c?copies=1', 3)).status).toBe(200);
+    silence.mockRestore();
+    await expect.poll(() => ask(n2, 'GET /kv/b'), PATIENT).toMatchObject({ status: 200 });
+
+    await n2.stop();
+    await expect.poll(async () => (await ask(n1, 'GET /members')).body.unreachable, PATIENT).toEqual(['n2']);
+    awaitCopies.mockClear();
+    expect(await client.delete('a', { context: put.context })).toMatchObject({ underReplicated: true });
+    expect((await ask(n1, 'PUT /kv/d', 4)).status).toBe(202);
+    expect((await ask(n1, 'GET /kv/d')).status).toBe(200);
+    expect(awaitCopies).not.toHaveBeenCalled();
   });
 
   it('rejects requests that need the Raft store, and explains why', async () => {

@@ -310,13 +310,17 @@ export class ConflictNode {
     const endMs = monotonicMs() + timeoutMs;
     const isDone = () => replica.peers.some(({ synced }) => synced !== null);
     const hasReceiver = () =>
-      replica.metadata.hasEverBeenMember(this.id) &&
-      replica.peers.some(({ name, contact }) => contact !== 'unreachable' && this.isConnected(name));
+      replica.metadata.hasEverBeenMember(this.id) && this.listReachablePeers().length > 0;
     replica.resync();
     while (!isDone() && hasReceiver() && monotonicMs() < endMs) await sleep(POLL_MS);
     if (isDone()) return;
     const text = `no other member has confirmed the latest writes of ${this.id}; keep its directory, which may have the only copy`;
     emit(this.#streams.notices, { kind: 'unreplicated writes', text });
+  }
+
+  /** The other members, except those that this node knows to be down: they are disconnected, or have long been silent. */
+  listReachablePeers(): readonly PeerProgress[] {
+    return this.progress.filter(({ name, contact }) => contact !== 'unreachable' && this.isConnected(name));
   }
 
   isConnected(name: string): boolean {

@@ -107,7 +107,8 @@ export class Ledger {
     const url = `${this.#prng.pick(this.#urls())}/kv/${key}`;
     const answer = await ask(url, method, exists ? JSON.stringify(key) : '', headers);
     if (answer === null || answer.status >= 500) return null;
-    if (answer.status !== 200) {
+    // An operator's procedures must also keep the writes that only one node has.
+    if (answer.status !== 200 && answer.status !== 202) {
       this.violations.push(`${method} ${url}: ${answer.body.text}`);
       return null;
     }
