@@ -295,7 +295,7 @@ describe.each(['lww', 'vv'] as const)('in mode %s', (mode) => {
   });
 
   it('responds with 200 when a majority has a change, and otherwise keeps it and responds with 202', async () => {
-    const [n1, n2] = await startPair({ mode, gossipIntervalMs: 2500 });
+    const [n1, n2] = await startPair({ mode });
     const client = connect(n1.url, { deadlineMs: PATIENT.timeout });
     onTestFinished(() => client.close());
     const awaitCopies = vi.spyOn(ConflictNode.prototype, 'awaitCopies');
