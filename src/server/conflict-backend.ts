@@ -52,6 +52,7 @@ export function conflictBackend(
 ): OpenBackend {
   const refuse = () => Promise.reject(notSupported(NO_ACTORS));
   const actors: ActorService = {
+    format,
     types,
     executor,
     hasElsewhere: refuse,

@@ -41,6 +41,7 @@ export function postgresBackend(parts: WorkerParts): OpenBackend {
         ...reads,
         types,
         executor: parts.executor,
+        format: database.format,
         hasOtherCode: worker.hasOtherCode,
         watchProgress: router.progress.watch,
         secret: () => database.secret,

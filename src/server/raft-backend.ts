@@ -26,7 +26,7 @@ export function raftBackend(node: ServedNode, format = new ClusterFormat()): Ope
     const streams = new KeyStreams(node, options);
     const actorStreams = new ChangeStreams(node, options);
     return {
-      actors: createActorService(node, actorStreams),
+      actors: createActorService(node, actorStreams, format),
       addRoutes(routes) {
         addActorRoutes(routes);
         addKeyRoutes(routes, node, streams);
@@ -89,12 +89,13 @@ function createBackupStore(node: ServedNode): BackupStore {
   };
 }
 
-function createActorService(node: ServedNode, streams: ChangeStreams): ActorService {
+function createActorService(node: ServedNode, streams: ChangeStreams, format: ClusterFormat): ActorService {
   const { actors } = node;
   const revision = () => node.status().revision;
   return {
     types: actors.types,
     executor: node.executor,
+    format,
     request: (op, bytes, timeoutMs) => node.request(op, bytes, timeoutMs),
     async read(actor, id, seen) {
       if (seen !== null) await awaitReadable(node, seen);

@@ -8,6 +8,7 @@ import type {
   StateSummary,
 } from '../../client/wire/actor-lists.ts';
 import { isActiveIn, parseStatePath } from '../../core/util/state-paths.ts';
+import type { ClusterFormat } from '../../core/wire/format.ts';
 import type { ActorRow, ActorSummary, OutboxMessage } from '../wire/actor-changes.ts';
 import type { FieldCondition } from '../wire/index-entries.ts';
 import type { ActorOperation, ClientOutcome } from '../wire/operations.ts';
@@ -27,6 +28,8 @@ export type ActorService = {
   readonly types: ActorTypes;
   /** Runs user code. The server uses it to validate client input against the machines' schemas. */
   readonly executor: Executor;
+  /** The format that all owners understand. A route passes it to `requireFormat` before it uses a newer feature. */
+  readonly format: ClusterFormat;
   /** Reports whether an actor type that this node does not know is available on another node. */
   hasElsewhere?(type: string): Promise<boolean>;
   /** Reports whether another process runs a different machine for this actor type, as in a rolling deploy. */

@@ -123,7 +123,7 @@ async function runCall(
   if (input !== null) Object.assign(op, { input: input.text });
   const isRewritten = parsed !== null || packed !== null;
   if (call.idempotencyKey !== undefined && (isRewritten || isPlainKey(call.idempotencyKey)))
-    Object.assign(op, { payloadHash: packed?.payloadHash ?? hashPayloads(encoded ?? '', input?.encoded) });
+    Object.assign(op, packed?.hashes ?? hashPayloads(encoded ?? '', input?.encoded));
   const read = new Permission(caller, 'read', type, call.id);
   const attempt = () => submit(caller, op, (payload?.length ?? 0) + (input?.text.length ?? 0));
   if (turn?.earlier !== undefined) await turn.earlier.submitted;
@@ -205,8 +205,15 @@ function checkRoute(type: ActorType, event: AnyEventObject): void {
 }
 
 /** Hashes a call's payload, and the input of a `send`, as the caller gave them: a schema may add varying defaults. */
-function hashPayloads(payload: string, input: string | undefined): number {
-  return input === undefined ? hashEncoded(payload) : hash(hashEncoded(payload), String(hashEncoded(input)));
+function hashPayloads(
+  payload: string,
+  input: string | undefined,
+): Pick<ActorOperation, 'payloadHash' | 'formerPayloadHash'> {
+  const payloadHash = hashEncoded(payload);
+  if (input !== undefined) return { payloadHash: hash(payloadHash, String(hashEncoded(input))) };
+  // Up to format 23 the hash of a tagged value was that of its text, and up to format 21 also that of an array.
+  const hasFormerHash = payload.startsWith(TAGGED_PREFIX) || payload.startsWith('[');
+  return hasFormerHash ? { payloadHash, formerPayloadHash: hash(0, payload) } : { payloadHash };
 }
 
 function hashEncoded(text: string): number {

@@ -1,4 +1,5 @@
 import { crc32 } from '../../core/util/hash.ts';
+import { FULL_STOP_ADVICE } from '../../core/wire/format.ts';
 
 /**
  * Everything on a connection between nodes is a frame. TCP's own checksum has 16 bits, and misses damage within a switch
@@ -92,7 +93,7 @@ export class FrameReader {
   #readHeader(bytes: Buffer): FrameFault | null {
     const isKnownKind = bytes[0]! < KINDS.length;
     // Another protocol is not damage, and may send less than a header.
-    if (!isKnownKind && !this.#hasReadHeader) return describeForeign(bytes);
+    if (!isKnownKind && !this.#hasReadHeader) return describeOutdated(bytes) ?? describeForeign(bytes);
     if (bytes.length < HEADER_BYTES) return null;
     if (crc32(bytes.subarray(0, HEADER_SUM_AT)) !== bytes.readUInt32BE(HEADER_SUM_AT))
       return describeDamage('the header of a message');
@@ -110,6 +111,15 @@ function describeDamage(part: string): FrameFault {
   return {
     reason: `the checksum of ${part} does not match: if this recurs, check the network and the memory of both machines`,
     isDamaged: true,
+  };
+}
+
+/** Nodes of format 18 send their handshake as a line of text. */
+function describeOutdated(bytes: Buffer): FrameFault | null {
+  if (bytes.toString('latin1', 0, 10) !== 'greeting {') return null;
+  return {
+    reason: `it is a node of format 18, which this one cannot run beside: ${FULL_STOP_ADVICE}`,
+    isDamaged: false,
   };
 }
 

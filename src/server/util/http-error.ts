@@ -1,5 +1,6 @@
 import { ERROR, isDefinite } from '../../../machines/error-codes.ts';
 import { describeRefusedToken } from '../../client/wire/sessions.ts';
+import type { ClusterFormat } from '../../core/wire/format.ts';
 
 /** An error that is sent to the client as an HTTP response with the body `{code, text, applied}`. */
 export class HttpError extends Error {
@@ -64,6 +65,19 @@ export function tokenRefused(problem: string, newToken: string): HttpError {
 /** Returns the error for a request that the node temporarily cannot serve. The request was not applied. */
 export function unavailable(text: string, status: 429 | 503 = 503): HttpError {
   return new HttpError(status, ERROR.temporarilyUnavailable, text, RETRY);
+}
+
+/**
+ * Refuses a request that a node of the previous release would misread, until the cluster has switched its format.
+ * @param since the first format that has the feature
+ * @param feature its name for the error, such as "a send with an input"
+ * @throws HttpError 503. The request was not applied
+ */
+export function requireFormat({ current }: ClusterFormat, since: number, feature: string): void {
+  if (current >= since) return;
+  throw unavailable(
+    `${feature} needs format ${since}, and the cluster still writes format ${current}; upgrade all nodes first (docs/upgrades.md)`,
+  );
 }
 
 const STATUS: { readonly [code: number]: number } = {

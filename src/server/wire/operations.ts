@@ -107,6 +107,8 @@ export type ActorOperation = Idempotent &
     readonly caller?: string;
     /** A hash of the event or input as the caller gave it. If set, it decides whether a request repeats an earlier one. */
     readonly payloadHash?: number;
+    /** The `payloadHash` of formats up to 23, if it differs. Their records and backups have it, but no new record does. */
+    readonly formerPayloadHash?: number;
   } & ActorRequest;
 
 /** Reads the state of an actor. */

@@ -2,6 +2,7 @@ import { afterEach, expect, it } from 'vitest';
 import { ClusterFormat } from '../../../src/core/wire/format.ts';
 import { LARGE_BYTES } from '../../../src/server/transport/peer-transport.ts';
 import type { TcpOptions } from '../../../src/server/transport/tcp.ts';
+import { requireFormat } from '../../../src/server/util/http-error.ts';
 import { delivers, eventually } from './nodes.ts';
 import { closeAll, open } from './tcp-nodes.ts';
 
@@ -13,17 +14,21 @@ async function start(id: string, newest: number, current: number, options: Parti
   return Object.assign(await open(id, { ...options, format }), { format });
 }
 
-it('the format rises only when all members are connected and support the next one', async () => {
+it('the format rises, and its features work, only when all members are connected and support the next one', async () => {
   let decisions = 0;
   const listMembers = () => {
     decisions += 1;
     return ['n1', 'n2', 'n3'];
   };
   const n1 = await start('n1', 6, 5, { listMembers });
+  const useFeature = () => requireFormat(n1.format, 6, 'a new feature');
   const expectNoRaise = async () => {
     const before = decisions;
     await eventually(() => expect(decisions > before || n1.format.current > 5).toBe(true));
     expect(n1.format.current).toBe(5);
+    expect(useFeature).toThrow(
+      expect.objectContaining({ status: 503, message: expect.stringContaining('upgrade all nodes') }),
+    );
   };
   const peers = { n1: n1.address };
   const n2 = await start('n2', 6, 5, { peers });
@@ -38,6 +43,7 @@ it('the format rises only when all members are connected and support the next on
   await old.close();
   const n3 = await start('n3', 6, 5, { peers });
   await eventually(() => expect([n1, n2, n3].map(({ format }) => format.current)).toEqual([6, 6, 6]));
+  expect(useFeature).not.toThrow();
 });
 
 it.each([0, LARGE_BYTES])(

@@ -53,3 +53,8 @@ it('a frame above the limit is refused as soon as its length is known', () => {
   const { reader } = read(toFrame('bytes', new Uint8Array(LIMIT_BYTES + 1)).subarray(0, 13), 13);
   expect(reader.fault).toEqual({ reason: 'it sent a message of more than 100 bytes', isDamaged: false });
 });
+
+it('the handshake of format 18 is refused with the advice to stop the whole cluster', () => {
+  const { reader } = read(Buffer.from('greeting {"format":18}\n'), 100);
+  expect(reader.fault?.reason).toMatch(/format 18.*stop the whole cluster/);
+});

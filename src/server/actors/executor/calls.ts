@@ -41,9 +41,12 @@ function packText(live: LiveActor, { text, format, hasPlainKey }: PackCall) {
   const parsed = format === 'encoded' ? live.types.codec.decode(text) : parseBody(text);
   if (!isFields(parsed) || !('snapshot' in parsed)) return null;
   const body = format === 'rich' ? reviveBody(parsed, true) : parsed;
+  const textHash = hash(0, text);
   // A client repeats a numbered request unchanged, so that text needs no second parse.
-  const payloadHash = hasPlainKey ? hashPayload(fromJson(text) as Json) : hash(0, text);
-  return { state: packImport(live, body), payloadHash };
+  const hashes = hasPlainKey
+    ? { payloadHash: hashPayload(fromJson(text) as Json), formerPayloadHash: textHash }
+    : { payloadHash: textHash };
+  return { state: packImport(live, body), hashes };
 }
 
 function catchMismatch<T>(run: () => T): { readonly result: T } | { readonly issue: Issue } {

@@ -28,6 +28,8 @@ export type ActiveRequest = {
   readonly plain?: { readonly refusalKey: IdempotencyKey | null } | undefined;
   /** A hash of the request's contents, used to detect an idempotency key that is reused for a different request. */
   readonly hash: number;
+  /** The hash that formats up to 23 have stored for this request, if it differs. */
+  readonly formerHash?: number | undefined;
   /** An optional precondition: the request is applied only if the actor's latest step has this commit index. */
   readonly ifIndex: number | undefined;
   /** Null if no client waits. A request is rejected if its step cannot start early enough. */
@@ -97,8 +99,9 @@ export class Deduplicator {
     this.#deps.submit(name, op, {
       idempotencyKey,
       plain: isPlainKey(idempotencyKey) ? { refusalKey } : undefined,
-      // The precondition is left out, because a retry may have read the actor again, after the original has changed it.
-      hash: hash(0, `${op.type} ${name} ${op.payloadHash ?? getPayload(op)}`),
+      hash: hashRequest(op, name, op.payloadHash ?? getPayload(op)),
+      formerHash:
+        op.formerPayloadHash === undefined ? undefined : hashRequest(op, name, op.formerPayloadHash),
       ifIndex,
       deadline,
       storedResult: null,
@@ -186,13 +189,18 @@ export function respondToRetry(request: ActiveRequest, row: ActorRow | null, ind
     const text = 'the request has already had its response, and its outcome is no longer known';
     return reply({ type: 'error', code: ERROR.timeout, text }, index);
   }
-  if (storedResult.hash !== request.hash && storedResult.hash !== ANY_REQUEST)
+  if (![request.hash, request.formerHash, ANY_REQUEST].includes(storedResult.hash))
     return reply(buildReusedKeyError(idempotencyKey!), index);
   const { outcome } = storedResult;
   if (outcome.type !== 'send_ok' || outcome.view !== OMITTED) return reply(outcome, storedResult.index);
   // The stored result lacks the actor's state: that state was too large to store with the idempotency key, and is no
   // longer in the history. Reply with the current state instead, plus the original index and emitted events.
   reply({ ...outcome, view: row?.view ?? DELETED_VIEW, isPresent: true }, storedResult.index);
+}
+
+/** The precondition is left out, because a retry may have read the actor again, after the original has changed it. */
+function hashRequest({ type }: ActorOperation, name: string, payload: string | number | undefined): number {
+  return hash(0, `${type} ${name} ${payload}`);
 }
 
 /** Returns the operation's payload, which is included in the request hash. */

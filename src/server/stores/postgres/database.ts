@@ -425,6 +425,7 @@ const ADVICE: readonly (readonly [code: RegExp, advice: string])[] = [
     'connect as the owner of the schema $schema; an administrator makes one with CREATE SCHEMA $schema AUTHORIZATION USER',
   ],
   [/^42/, 'the schema $schema contains tables from another program; choose another schema'],
+  [/^53100/, 'the schema is unchanged; free disk space on the server, and start this worker again'],
   [/^E(?!RR_)/, 'check the host and the port, and that the server is running'],
   [/does not support SSL/, 'turn TLS on in the server, or write sslmode=prefer'],
   [/^UNMET_DEMAND/, 'check the host in the URL, and the method for this user in pg_hba.conf'],

@@ -71,6 +71,12 @@ export async function migrate(query: Query, schema: string, installed: Installed
   await query(
     `insert into store (version, migrations, cluster, secret) values ($1, $2, $3, $4) on conflict (is_one) do update
      set version = greatest(store.version, excluded.version), migrations = greatest(store.migrations, excluded.migrations)`,
-    [PREVIOUS_FORMAT, MIGRATIONS.length, randomId(), [1, 2, 3, 4].map(randomId).join('')],
+    // A new schema has no older workers to wait for.
+    [
+      installed === null ? FORMAT : PREVIOUS_FORMAT,
+      MIGRATIONS.length,
+      randomId(),
+      [1, 2, 3, 4].map(randomId).join(''),
+    ],
   );
 }

@@ -101,12 +101,14 @@ export class IdempotencyRecords {
    * Applies a new request, or returns the stored result if the request is a retry. An error is not stored under a key
    * that the caller chose, so the key can be reused; `Origins` still blocks forwarded duplicates.
    * @param request the request as JSON, without its idempotency key. Reusing a key for a different request is an error.
+   * @param describeFormerly returns the text that an earlier format has hashed for the same request
    */
   *apply(
     key: IdempotencyKey,
     request: string,
     index: number,
     work: Sliced<Outcome>,
+    describeFormerly = () => request,
   ): Sliced<{ readonly index: number; readonly outcome: Outcome }> {
     const requestHash = hash(0, request);
     const stored = this.find(key);
@@ -124,7 +126,8 @@ export class IdempotencyRecords {
         index,
         outcome: { type: 'error', code: ERROR.abort, text: 'the request has already had its response' },
       };
-    if (stored.hash !== requestHash) return { index, outcome: buildReusedKeyError(key) };
+    if (stored.hash !== requestHash && stored.hash !== hash(0, describeFormerly()))
+      return { index, outcome: buildReusedKeyError(key) };
     return { index: stored.index, outcome: stored.outcome };
   }
 

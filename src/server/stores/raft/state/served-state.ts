@@ -244,6 +244,7 @@ export class ServedState implements CheckableStateMachine {
       describeRequest(op, op.idempotencyKey),
       index,
       work,
+      () => JSON.stringify(withoutVaryingFields(op)),
     );
   }
 
@@ -309,11 +310,16 @@ function canDelete(op: ServedCommand): boolean {
  * Under a key that the caller has chosen, a retry may have another `If-Match` and another order of fields, as for actors.
  */
 function describeRequest(op: KeyOperation, key: IdempotencyKey): string {
-  // Each attempt of a grant proposes another random id.
-  const stable = op.type === 'lease' && op.action === 'grant' ? { ...op, id: null } : op;
-  const request = { ...stable, nowMs: undefined, deletionLimit: undefined, idempotencyKey: null };
+  const request = withoutVaryingFields(op);
   if (!isPlainKey(key)) return JSON.stringify(request);
   return JSON.stringify({ ...request, ifIndex: undefined }, (name, part: Json) =>
     name === 'value' && typeof part === 'object' && part !== null ? { hash: hashPayload(part) } : part,
   );
+}
+
+/** Formats up to 21 have hashed the JSON of this under every key, and their records and backups still have that hash. */
+function withoutVaryingFields(op: KeyOperation): object {
+  // Each attempt of a grant proposes another random id.
+  const stable = op.type === 'lease' && op.action === 'grant' ? { ...op, id: null } : op;
+  return { ...stable, nowMs: undefined, deletionLimit: undefined, idempotencyKey: null };
 }
