@@ -52,9 +52,9 @@ export function hashMigrations(): string[] {
   return [hash(sql.replace(/\s+/g, ' ').trim())];
 }
 
-/** The SHA-256 of each file of a data directory. `lock.mdb` holds no data, only the locks of LMDB. */
+/** The SHA-256 of each file of a data directory. The lock files hold no data. */
 export function hashFiles(directory: string): Record<string, string> {
-  const files = readdirSync(directory).filter((file) => file !== 'lock.mdb');
+  const files = readdirSync(directory).filter((file) => !file.includes('lock'));
   return Object.fromEntries(files.map((file) => [file, hash(readFileSync(join(directory, file)))]));
 }
 
