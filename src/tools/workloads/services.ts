@@ -123,7 +123,9 @@ function lastWriteWins(prng: Chance): Service {
         if (one.stamp > (own.values.get(key)?.stamp ?? 0)) own.values.set(key, one);
       other.unsent.clear();
     }
-    const { reply, written } = perform(request, own.values.get(keyOf(request))?.value);
+    // Maelstrom's `lww-kv` ignores this flag.
+    const plain = { ...request, create_if_not_exists: false };
+    const { reply, written } = perform(plain, own.values.get(keyOf(request))?.value);
     if (written === undefined) return reply;
     own.clock += 1;
     // The replica breaks ties between equal clocks.

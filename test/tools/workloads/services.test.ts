@@ -28,6 +28,11 @@ test('lin-tso counts from 0', () => {
   expect(['n1', 'n2', 'n1'].map((node) => ask(node, { type: 'ts' }).ts)).toEqual([0, 1, 2]);
 });
 
+test('only lww-kv ignores create_if_not_exists, as in Maelstrom', () => {
+  const created = ['lin-kv', 'seq-kv', 'lww-kv'].map((name) => service(name).cas('n1', 0, 1));
+  expect(created).toEqual([true, true, false]);
+});
+
 test('lin-kv compares keys and values as JSON', () => {
   const { ask } = service('lin-kv');
   expect(ask('n1', { type: 'cas', key: 1, from: null, to: 1 }).code).toBe(20);
@@ -46,7 +51,13 @@ describe.each([
   test('has exactly the consistency that its name promises', () => {
     expect(outcomes(name, ({ write, read }) => write('n1', 1) && read('n1'))).toEqual(own);
     expect(outcomes(name, ({ write, read }) => write('n1', 1) && [read('n2'), read('n2')])).toEqual(others);
-    expect(outcomes(name, ({ cas }) => cas('n1', 0, 1) && cas('n2', 0, 2))).toEqual(second);
+    expect(
+      outcomes(name, ({ write, read, cas }) => {
+        write('n1', 0);
+        for (let i = 0; i < 60; i += 1) read('n2');
+        return cas('n1', 0, 1) && cas('n2', 0, 2);
+      }),
+    ).toEqual(second);
   });
 
   test('converges', () => {
