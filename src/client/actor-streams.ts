@@ -256,8 +256,8 @@ class SharedStream {
     return eventsFrom(this.#connection, node, request, AT_ONCE).pipe(
       tap(onEvent),
       catchError((error) => {
-        const { reason, status, isTransient } = failureOf(request, error);
-        this.#nodes.failed(node, startedAtMs);
+        const { reason, status, isTransient, pauseMs } = failureOf(request, error);
+        this.#nodes.failed(node, startedAtMs, pauseMs);
         if (served().length === 0) {
           // The node has ended a stream without actors. The retry, or an actor that joins, asks the next one.
           this.#nodes.choose(nowMs());

@@ -3,7 +3,7 @@ import { type Attempt, Attempts, type Send } from './attempts.ts';
 import type { ClusterNode } from './nodes.ts';
 import { after, nowMs } from './platform.ts';
 import type { ClusterRequest } from './request.ts';
-import { type RawResponse, refusal, toRawResponse } from './responses.ts';
+import { mediaTypeOf, type RawResponse, refusal, toRawResponse } from './responses.ts';
 import { SESSION } from './wire/sessions.ts';
 
 /** The response to one attempt, or the error of `fetch`. */
@@ -186,8 +186,7 @@ async function readResponse(
   calls: readonly Call[],
 ): Promise<Exchanged> {
   const { status, headers } = response;
-  const isStreamed =
-    calls.length > 1 && status === 200 && headers.get('content-type')?.startsWith('application/jsonl');
+  const isStreamed = calls.length > 1 && status === 200 && mediaTypeOf(response) === 'application/jsonl';
   let text = '';
   const take = (chunk: string) => {
     attempt.heardAtMs = nowMs();

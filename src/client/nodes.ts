@@ -13,6 +13,8 @@ export type ClusterNode = {
 
 const FIRST_PAUSE_MS = 50;
 const LONGEST_PAUSE_MS = 1000;
+/** The longest pause that a node may ask for. It holds for all calls, and an outage may end sooner than announced. */
+const LONGEST_ASKED_MS = 60_000;
 
 /**
  * Remembers which nodes respond. All requests go to one node until it fails. Then they go to the next one that has not
@@ -53,11 +55,15 @@ export class Nodes {
   /**
    * Pauses a node after a failed request. The pause doubles with each failure, up to a second.
    * @param startedAtMs when the request was sent. Requests that were open at the last failure do not count again.
-   * @param leastMs the pause that the node has asked for
+   * @param askedMs the pause that the node has asked for
    */
-  failed(node: ClusterNode, startedAtMs: number, leastMs = 0): void {
+  failed(node: ClusterNode, startedAtMs: number, askedMs = 0): void {
     const now = nowMs();
-    if (node.failures > 0 && startedAtMs < node.failedAtMs) return;
+    const leastMs = Math.min(askedMs, LONGEST_ASKED_MS);
+    if (node.failures > 0 && startedAtMs < node.failedAtMs) {
+      if (leastMs > 0) node.readyAtMs = Math.max(node.readyAtMs, now + leastMs);
+      return;
+    }
     const longest = Math.min(LONGEST_PAUSE_MS, FIRST_PAUSE_MS * 2 ** node.failures);
     node.failures += 1;
     node.failedAtMs = now;

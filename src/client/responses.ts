@@ -1,8 +1,10 @@
 import type { Json } from '../../machines/json.ts';
 import { parseJson } from '../../machines/json.ts';
 import { parseToken, type SessionToken } from '../../machines/session/token.ts';
+import { wallClockMs } from './platform.ts';
 import type { ClusterRequest } from './request.ts';
 import { inBrief, type Refusal } from './request-failed.ts';
+import { parseEtag, WRITTEN } from './wire/etags.ts';
 import { SESSION } from './wire/sessions.ts';
 
 /** What the responses of a node mean, and the errors without a response. */
@@ -21,7 +23,7 @@ export type ServedReply = {
   readonly index: number;
   /** Where a stream of the actor can begin: `index`, with a signature if the node has an `authorize` hook. */
   readonly cursor?: string | undefined;
-  /** The index of the key's latest write, from the header `ETag`; 0 without one. */
+  /** From the read of a key: the index of its latest write. 0 if it does not exist, and for other requests. */
   readonly written: number;
   /** `lww` or `vv` from the conflict store, which has no indexes: they are 0. Null from other stores. */
   readonly mode: string | null;
@@ -70,6 +72,8 @@ export type FailedAttempt = {
   readonly refusal?: Refusal;
 };
 
+const KEY_DOES_NOT_EXIST = 20;
+
 /** Statuses that depend on the node or on the moment: another attempt may succeed. */
 const TRANSIENT_STATUSES: ReadonlySet<number> = new Set([408, 429, 500, 502, 503, 504]);
 
@@ -81,40 +85,74 @@ export function classify(request: ClusterRequest, response: RawResponse): Served
     return { reason, status, applied: isRead ? false : 'unknown', isTransient: true };
   };
   const mode = header(MODE);
-  const isMissingKey = status === 404 && isRead && (header(INDEX) ?? mode) !== null;
-  if (status >= 300 && !isMissingKey) return refusal(request, response);
+  const readsKey = isRead && request.path.startsWith('/kv/');
+  const isMissing =
+    status === 404 && isRead && ((header(INDEX) ?? mode) !== null || (readsKey && isMissingKey(body)));
+  if (status >= 300 && !isMissing) return refusal(request, response);
   if (body === undefined) return unusable(`the response is not JSON: ${inBrief(text)}`);
   if (mode !== null) return { status, body, index: 0, written: 0, mode, token: header(SESSION) ?? '' };
-  const index = isRead ? Number(header(INDEX) ?? indexIn(body)) : indexIn(body);
-  if (!Number.isSafeInteger(index) || index < 0) {
-    return unusable(`the response has no index, so it is not from an Actorum node: ${inBrief(text)}`);
+  // The body of a key is the user's value, which may have a field `index` of its own.
+  const index = (isRead ? parseIndex(header(INDEX)) : null) ?? (readsKey ? null : indexIn(body));
+  if (index === null) {
+    return unusable(
+      `the response has no index, so it is not from an Actorum node, or a proxy has removed its Actorum-* headers: ${inBrief(text)}`,
+    );
   }
-  // A proxy that compresses responses puts W/ before the tag.
-  const [, written = '0'] = /^(?:W\/)?"(\d+)"$/.exec(header('etag') ?? '') ?? [];
+  const written = readsKey && !isMissing ? findWritten(response) : 0;
+  if (written === null)
+    return unusable(
+      'the response has neither Actorum-Written nor an ETag; configure the proxy to forward them',
+    );
   return {
     status,
     body,
     index,
     cursor: header('actorum-cursor') ?? undefined,
-    written: Number(written),
+    written,
     mode,
   };
+}
+
+function isMissingKey(body: Json | undefined): boolean {
+  const { code, applied } = (body ?? {}) as { readonly code?: unknown; readonly applied?: unknown };
+  return code === KEY_DOES_NOT_EXIST && applied === false;
+}
+
+/** Returns the index of the latest write to a key that exists; null if the response does not show it. */
+function findWritten({ header }: RawResponse): number | null {
+  // Nodes of the previous release send only the tag.
+  return parseIndex(header(WRITTEN)) ?? parseEtag(header('etag') ?? '');
+}
+
+/** Returns the pause that `Retry-After` asks for, in milliseconds. It has seconds or a date, and is NaN if it has neither. */
+function readRetryAfter({ header }: RawResponse): number {
+  const text = header('retry-after') ?? '';
+  // A date refers to the clock of the server.
+  return /^[\d.]+$/.test(text)
+    ? 1000 * Number(text)
+    : parseDate(text) - (parseDate(header('date') ?? '') || wallClockMs());
+}
+
+/** HTTP's dates are in UTC, but one of their three forms does not say so. */
+function parseDate(text: string): number {
+  return /\d\d:\d\d:\d\d/.test(text) ? Date.parse(text.replace(/(:\d\d \d{4})$/, '$1 GMT')) : Number.NaN;
 }
 
 /**
  * Interprets a response that is no success. Only a node's error is definite, and each has the field `applied`. Any other
  * response comes from a proxy, which may have passed the request on, and may have a route again soon.
  */
-export function refusal(request: ClusterRequest, { status, header, body }: RawResponse): FailedAttempt {
+export function refusal(request: ClusterRequest, response: RawResponse): FailedAttempt {
+  const { status, body } = response;
   const fields = (body ?? {}) as { readonly [name: string]: Json };
   const { text, applied, value, accepts, issues, filling, overloaded, behind, newToken } = fields;
   const isFromNode = applied === false || applied === 'unknown';
   const isCertain = request.method === 'GET' || applied === false;
-  const seconds = status === 429 ? Number(header('retry-after')) : 0;
+  const pauseMs = status === 429 || status === 503 ? readRetryAfter(response) : 0;
   const failure = {
     status,
     applied: isCertain ? false : 'unknown',
-    ...(seconds > 0 ? { pauseMs: 1000 * seconds } : {}),
+    ...(pauseMs > 0 ? { pauseMs } : {}),
   } as const;
   if (!isFromNode) {
     const reason = `${status} from a server that is not an Actorum node; check the URL and the proxy`;
@@ -161,7 +199,16 @@ function causeOf(error: unknown): unknown {
   return cause === undefined ? (errors?.[0] ?? error) : causeOf(cause);
 }
 
-function indexIn(body: Json): number {
+function indexIn(body: Json): number | null {
   const { index } = (body ?? {}) as { readonly index?: unknown };
-  return typeof index === 'number' ? index : Number.NaN;
+  return typeof index === 'number' ? parseIndex(String(index)) : null;
+}
+
+function parseIndex(text: string | null): number | null {
+  return /^\d+$/.test(text ?? '') && Number.isSafeInteger(Number(text)) ? Number(text) : null;
+}
+
+/** Returns the media type of a response in lower case, without its parameters. */
+export function mediaTypeOf({ headers }: Response): string | undefined {
+  return headers.get('content-type')?.split(/[;,]/, 1)[0]?.trim().toLowerCase();
 }

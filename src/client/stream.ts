@@ -17,7 +17,7 @@ import { type ClusterNode, Nodes } from './nodes.ts';
 import { nowMs } from './platform.ts';
 import type { ClusterRequest } from './request.ts';
 import { RequestFailed } from './request-failed.ts';
-import { type FailedAttempt, networkFailure, refusal, toRawResponse } from './responses.ts';
+import { type FailedAttempt, mediaTypeOf, networkFailure, refusal, toRawResponse } from './responses.ts';
 import type { Demand } from './watch.ts';
 
 /** The server-sent events of one index. A transaction has several, and only its last one has an id. */
@@ -86,7 +86,7 @@ export function follow(
           return texts.length === 0 ? [] : [{ index: Number.parseInt(cursor, 10), data: texts.splice(0) }];
         }),
         catchError((error) => {
-          const { reason, status, isTransient } = failureOf(request, error);
+          const { reason, status, isTransient, pauseMs } = failureOf(request, error);
           if (Number(cursor) > Number(before)) {
             nodes.noteResponse(node);
             misses = 0;
@@ -100,7 +100,7 @@ export function follow(
           if (isGone ? isLost : !isTransient && !(attempts > 1 && grace.covers(status))) {
             throw new RequestFailed({ ...request, applied: false, status, node: node.url, attempts }, reason);
           }
-          nodes.failed(node, startedAtMs);
+          nodes.failed(node, startedAtMs, pauseMs);
           return EMPTY;
         }),
       );
@@ -135,7 +135,7 @@ export function eventsFrom(
 ): Observable<ReturnType<typeof fieldsOf>> {
   const open = async (signal: AbortSignal) => {
     const response = await connection.pool.send(node, request, signal);
-    const isStream = response.headers.get('content-type')?.startsWith('text/event-stream');
+    const isStream = mediaTypeOf(response) === 'text/event-stream';
     if (response.status === 200 && isStream && response.body !== null) return response.body.getReader();
     throw new Refused(refusal(request, toRawResponse(response, await response.text())));
   };

@@ -343,7 +343,11 @@ test('a timeout says why the node is not ready', async () => {
 });
 
 describe('a client whose options are a class instance', () => {
-  const fetch = async () => Response.json({ index: 1, items: [], next: null, changed: 1, refused: [] });
+  const fetch = async () =>
+    Response.json(
+      { index: 1, items: [], next: null, changed: 1, refused: [] },
+      { headers: { 'actorum-index': '1', etag: '"1"' } },
+    );
 
   test('ignores unknown fields in a read', async () => {
     const options = new (class {
@@ -372,5 +376,45 @@ describe('a client whose options are a class instance', () => {
     ];
     await settled(connect(nodes.urls, settings).actors('a').delete(bulk));
     expect([settings.token.mock.contexts[0], bulk.onProgress.mock.contexts[0]]).toEqual([settings, bulk]);
+  });
+});
+
+describe('Retry-After', () => {
+  const inSeconds = (seconds: number) => new Date(Date.now() + 1000 * seconds).toUTCString();
+  const SKEWED = { 'retry-after': 'Sun Nov  6 08:49:40 1994', date: 'Sun, 06 Nov 1994 08:49:37 GMT' };
+
+  /** Returns the time between the first two requests, of which a proxy refuses the first. */
+  async function measurePause(status: number, headers: Record<string, string>, isWatch = false) {
+    const timesMs: number[] = [];
+    const fetch: typeof nodes.fetch = async (url, init) => {
+      const isCounted = !isWatch || new Headers(init?.headers).has('last-event-id');
+      if (isCounted && timesMs.push(performance.now()) === 1)
+        return new Response('busy', { status, headers });
+      return nodes.fetch(url, init);
+    };
+    const cluster = connect(nodes.urls[0]!, { fetch, deadlineMs: 100_000 });
+    nodes.write('a', 1);
+    await settled<unknown>(
+      isWatch ? cluster.watch('a', { since: 0 })[Symbol.asyncIterator]().next() : cluster.get('a'),
+    );
+    cluster.close();
+    return timesMs[1]! - timesMs[0]!;
+  }
+
+  test.each([
+    ['seconds after 429', 429, () => ({ 'retry-after': '3' }), 3000, 3100],
+    ['seconds after 503', 503, () => ({ 'retry-after': '3' }), 3000, 3100],
+    ['a date', 503, () => ({ 'retry-after': inSeconds(4) }), 3000, 4100],
+    ["a date by the server's clock", 429, () => SKEWED, 3000, 3100],
+    ['at most a minute', 503, () => ({ 'retry-after': '86400' }), 60_000, 60_100],
+    ['nothing that is unreadable', 503, () => ({ 'retry-after': 'soon 2999' }), 0, 100],
+  ])('the client follows %s', async (_, status, getHeaders, leastMs, mostMs) => {
+    const pauseMs = await measurePause(status, getHeaders());
+    expect(pauseMs).toBeGreaterThanOrEqual(leastMs);
+    expect(pauseMs).toBeLessThan(mostMs);
+  });
+
+  test('a watch follows it, too', async () => {
+    expect(await measurePause(503, { 'retry-after': '3' }, true)).toBeGreaterThanOrEqual(3000);
   });
 });

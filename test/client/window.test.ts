@@ -38,7 +38,8 @@ function createNode(options: ConnectOptions = {}) {
     timeoutMs: 30_000,
     async fetch(url, init) {
       if (String(url).includes('stuck')) return new Promise(() => {});
-      if (!String(url).includes('/actors/a/')) return Response.json({ index: 1, id: '1' });
+      const headers = { 'actorum-index': '1', etag: '"1"' };
+      if (!String(url).includes('/actors/a/')) return Response.json({ index: 1, id: '1' }, { headers });
       await sleep(1);
       if (String(url).includes('outdated')) return refuse(503, { text: 'the database does not respond' });
       if (String(url).includes('blocked')) return refuse(429, { overloaded: true, blocked: true });

@@ -1,7 +1,8 @@
 import type { IncomingMessage } from 'node:http';
 import type { FastifyRequest } from 'fastify';
-import { escapeKey } from '../../../machines/json.ts';
+import { escapeKey, excerpt } from '../../../machines/json.ts';
 import type { Bytes } from '../../../machines/register/values.ts';
+import { parseEtag } from '../../client/wire/etags.ts';
 import { isLeaseId } from '../../core/wire/key-shapes.ts';
 import { malformed } from '../util/http-error.ts';
 import { type IdempotencyKey, isPlainKey } from '../wire/operations.ts';
@@ -62,10 +63,12 @@ export function checkKey(key: string, name: 'key' | 'id'): string {
 /**
  * Returns the query parameters. Rejects any that are not in `names`, because ignoring a misspelled filter
  * would select everything.
+ * @param keyNames the parameters that are keys, and so may be any bytes. All others must be UTF-8
  */
 export function parseQuery<const Name extends string>(
   { query, url }: FastifyRequest,
   names: readonly Name[],
+  keyNames: readonly string[] = [],
 ): { readonly [name in Name]?: string } {
   if (!url.includes('?')) return query as never;
   for (const [name, value] of Object.entries(query as object)) {
@@ -76,7 +79,22 @@ export function parseQuery<const Name extends string>(
     }
     if (typeof value !== 'string') throw malformed(`${name} is given twice`);
   }
+  if (url.includes('%')) checkEncoding(url.slice(url.indexOf('?') + 1), keyNames);
   return query as never;
+}
+
+/** Fastify leaves a parameter encoded if it cannot decode it, so that `%FC` and `%25FC` would be the same text. */
+function checkEncoding(query: string, keyNames: readonly string[]): void {
+  for (const pair of query.split('&')) {
+    const isKey = keyNames.some((name) => pair.startsWith(`${name}=`));
+    try {
+      decodeURIComponent(isKey ? pair.replace(/%[\da-f]{2}/gi, '_') : pair);
+    } catch {
+      throw malformed(
+        `the parameter ${excerpt(pair, 100)} is not percent-encoded${isKey ? '' : ' UTF-8'}; write % as %25, and ü as %C3%BC`,
+      );
+    }
+  }
 }
 
 /** Parses a query parameter that is `true` or `false`. It is false if it is absent. */
@@ -170,17 +188,14 @@ export function scopeNumberedKey(target: string, key: IdempotencyKey): Idempoten
   return isPlainKey(key) ? key : { ...key, clientId: `${target}\n${key.clientId}` };
 }
 
-/**
- * Parses a header with a list of ETags into log indexes, or `*`. Accepts weak ETags (`W/`), because compressing proxies
- * weaken the ETags that this node sends.
- */
+/** Parses a header with a list of ETags into log indexes, or `*`. */
 export function parseEtags(header: string | undefined, name: string): readonly number[] | '*' | null {
   if (header === undefined) return null;
   const text = header.trim();
   if (text === '*') return '*';
   return text.split(',').map((part) => {
-    const version = /^\s*(?:W\/)?"(\d{1,16})"\s*$/.exec(part)?.[1];
-    if (version !== undefined) return Number(version);
+    const version = parseEtag(part);
+    if (version !== null) return version;
     throw malformed(`${name} is ${JSON.stringify(header)}; it must be an ETag such as "17", or *`);
   });
 }

@@ -9,6 +9,7 @@ import {
   rangeOfPrefix,
   viewOf,
 } from '../../../machines/register/values.ts';
+import { WRITTEN } from '../../client/wire/etags.ts';
 import { valueSizeOf } from '../../core/replica/raft/registers/index.ts';
 import { costOf } from '../../core/util/sliced.ts';
 import { bytesToText, textToBytes } from '../../core/wire/key-bytes.ts';
@@ -62,6 +63,7 @@ import { deletePrefix } from './transaction-routes.ts';
 /** The `/kv` routes of the Raft store, which read, write, list and watch keys. */
 
 const PREFIX = '/kv/';
+const KEY_PARAMETERS = ['prefix', 'after'];
 
 export function addKeyRoutes(routes: RouteContext, node: ServedNode, streams: KeyStreams): void {
   const follow = async (request: FastifyRequest, reply: FastifyReply, range: KeyRange) => {
@@ -116,7 +118,7 @@ export function addKeyRoutes(routes: RouteContext, node: ServedNode, streams: Ke
 
   addClientResource(routes, '/kv', {
     GET: (request, reply) => {
-      parseQuery(request, QUERIES.keys);
+      parseQuery(request, QUERIES.keys, KEY_PARAMETERS);
       const prefix = parseKeyParameter(request, 'prefix');
       return allowed(request, 'kv.list', bytesToText(prefix), () =>
         wantsEvents(request)
@@ -180,7 +182,7 @@ async function read(
       ? operationFailed({ code: ERROR.keyDoesNotExist, text })
       : preconditionFailed(text);
   }
-  reply.header('etag', etag(written));
+  reply.header('etag', etag(written)).header(WRITTEN, written);
   if (expected !== null && !includes(expected, written)) throw changedSince(key, written);
   if (known !== null && includes(known, written)) return reply.code(304).send();
   return reply.type('application/json').send(JSON.stringify(value));
@@ -213,7 +215,7 @@ async function list(
 ): Promise<FastifyReply> {
   const { limit } = parsePage(request);
   const after = parseKeyParameter(request, 'after');
-  const at = parseIndex(parseQuery(request, QUERIES.keys).at, 'at');
+  const at = parseIndex(parseQuery(request, QUERIES.keys, KEY_PARAMETERS).at, 'at');
   const seen = parseIndex(request.headers['actorum-index'], 'Actorum-Index');
   await awaitReadable(node, at === null ? seen : (seen ?? 0));
   if (at !== null && at > node.status().revision) {

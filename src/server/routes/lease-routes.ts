@@ -25,7 +25,7 @@ const PAGE_BYTES = 1024 * 1024;
 export function addLeaseRoutes(routes: RouteContext, node: ServedNode): void {
   /** Returns the id in the path, if the `authorize` hook lets the client use that lease. */
   const admit = async (request: FastifyRequest, parameters: readonly string[] = []) => {
-    parseQuery(request, parameters);
+    parseQuery(request, parameters, ['after']);
     refuseConditions(request);
     const id = parseLeaseId((request.params as { readonly id: string }).id);
     await admitLease(node, routes.bindHook(request), id);

@@ -57,7 +57,7 @@ export async function deletePrefix(
   request: FastifyRequest,
   reply: FastifyReply,
 ) {
-  parseQuery(request, ['prefix']);
+  parseQuery(request, ['prefix'], ['prefix']);
   const prefix = parseKeyParameter(request, 'prefix');
   if (prefix === '')
     throw malformed('prefix is empty; name the keys to delete, as in DELETE /kv?prefix=jobs/');
