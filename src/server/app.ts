@@ -13,6 +13,7 @@ import { RICH_JSON } from '../client/wire/rich-json.ts';
 import { NamedTimers, pollUntil } from '../core/host/clock.ts';
 import type { Logger } from '../core/host/log.ts';
 import type { Timers } from '../core/runtime/ports.ts';
+import { decodeText } from '../core/util/utf8.ts';
 import type { ActorService } from './actors/actor-service.ts';
 import {
   type AccessOptions,
@@ -359,8 +360,22 @@ function createApp(limits: Limits, credentials: Live<NodeCredentials>): FastifyI
   app.removeAllContentTypeParsers();
   // Register the common content types as well as `*`, because Fastify caches parser lookups only for explicit types.
   for (const type of ['*', 'application/json', RICH_JSON])
-    app.addContentTypeParser(type, { parseAs: 'string' }, (_request, body, done) => done(null, body));
+    app.addContentTypeParser(type, { parseAs: 'buffer' }, decodeBody);
   return app;
+}
+
+function decodeBody(
+  _request: FastifyRequest,
+  bytes: Buffer,
+  done: (error: Error | null, text?: string) => void,
+) {
+  let text: string;
+  try {
+    text = decodeText(bytes);
+  } catch {
+    return done(malformed('the body is not UTF-8; send JSON in that encoding, and without compression'));
+  }
+  done(null, text);
 }
 
 function noSchemas(): never {

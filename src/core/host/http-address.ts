@@ -1,5 +1,6 @@
 import { readFileSync } from 'node:fs';
 import { UsageError } from '../util/usage.ts';
+import { decodeText } from '../util/utf8.ts';
 import { toTrustAnchors } from './certificates.ts';
 import { describeFileError, formatFileOption } from './secret-files.ts';
 import { parseClientTokens, RIGHTS } from './token.ts';
@@ -43,7 +44,7 @@ export function readHttpAddress(
     throw new UsageError('--tls-cert and --tls-key belong together', 'pass both, or neither');
   const read = <T>(option: string, file: string | undefined, parse: (text: string) => T): T | undefined => {
     try {
-      return file === undefined ? undefined : parse(readFileSync(file, 'utf8'));
+      return file === undefined ? undefined : parse(decodeText(readFileSync(file)));
     } catch (error) {
       throw new UsageError(
         `${formatFileOption(option, String(file))}: ${describeFileError(error)}`,

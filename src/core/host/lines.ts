@@ -1,4 +1,4 @@
-import { isUtf8 } from 'node:buffer';
+import { createDecoder } from '../util/utf8.ts';
 
 /**
  * Splits a stream of bytes into lines. The time is linear in the input, and the memory is bounded by the longest
@@ -29,6 +29,8 @@ export type LineSplitterOptions = {
   readonly limitBytes: number;
   /** Called with one sentence for each discarded line. */
   readonly warn: (text: string) => void;
+  /** Whether a byte order mark at the start of a line stays in its text. By default it is dropped. */
+  readonly keepsMark?: boolean;
 };
 
 const NEWLINE = 0x0a;
@@ -40,7 +42,12 @@ const CARRIAGE_RETURN = 0x0d;
 const KEPT_BYTES = 2 * 1024 * 1024;
 
 /** Creates a splitter for one stream. */
-export function createLineSplitter({ limitBytes, warn }: LineSplitterOptions): LineSplitter {
+export function createLineSplitter({
+  limitBytes,
+  warn,
+  keepsMark = false,
+}: LineSplitterOptions): LineSplitter {
+  const decode = createDecoder({ ignoreBOM: keepsMark });
   // The unfinished line: the first `heldBytes` of `held`. The buffer doubles when it is full, so that a long line in
   // many small chunks takes linear time.
   let held = Buffer.allocUnsafe(0);
@@ -85,10 +92,11 @@ export function createLineSplitter({ limitBytes, warn }: LineSplitterOptions): L
 
   function emit(line: Buffer, lines: Line[]): void {
     const bytes = line.at(-1) === CARRIAGE_RETURN ? line.length - 1 : line.length;
-    const text = line.toString('utf8', 0, bytes);
-    // Invalid UTF-8 would be decoded as U+FFFD, which could make two different keys equal.
-    if (text.includes('\ufffd') && !isUtf8(line)) warn(`ignored a line of ${bytes} bytes that is not UTF-8`);
-    else lines.push({ text, bytes });
+    try {
+      lines.push({ text: decode(line.subarray(0, bytes)), bytes });
+    } catch {
+      warn(`ignored a line of ${bytes} bytes that is not UTF-8`);
+    }
   }
 
   return {

@@ -22,7 +22,7 @@ import { stateText } from '../../core/runtime/plain-data.ts';
 import { formatNumber, shortened } from '../../core/util/format.ts';
 import { toStateValue } from '../../core/util/state-paths.ts';
 import { UsageError } from '../../core/util/usage.ts';
-import { isFields } from '../../core/wire/values.ts';
+import { findJsonFault, isFields } from '../../core/wire/values.ts';
 import {
   actionOf,
   choice,
@@ -351,7 +351,9 @@ function objectIn(name: string, text: string): object {
   let problem = 'it is not an object';
   try {
     const value: unknown = fromJson(text);
-    if (isFields(value)) return value;
+    const fault = findJsonFault(text, value, 'it');
+    if (isFields(value) && fault === null) return value;
+    problem = fault ?? problem;
   } catch (error) {
     problem = (error as Error).message;
   }

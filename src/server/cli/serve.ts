@@ -6,6 +6,7 @@ import { onLauncherExit } from '../../core/host/launcher.ts';
 import { createLogger, LOG_FORMATS, LOG_LEVELS, type Logger } from '../../core/host/log.ts';
 import { describeFileError, formatFileOption } from '../../core/host/secret-files.ts';
 import { UsageError } from '../../core/util/usage.ts';
+import { decodeText } from '../../core/util/utf8.ts';
 import { choice, command, flagOf, number, parse, RARE, repeated } from '../../tools/cli/command.ts';
 import { ActorTypes } from '../actors/model/actor-types.ts';
 import { type Debuggable, runInChildProcess, runInProcess } from '../executor/user-code.ts';
@@ -218,7 +219,7 @@ const REPEATED = ['actors', 'allow-origin', 'allow-host'];
 function fromFile(file: string): string[] {
   let content: unknown;
   try {
-    content = fromJson(readFileSync(file, 'utf8'));
+    content = fromJson(decodeText(readFileSync(file)));
   } catch (error) {
     // The parser's message may quote the file, which may have a password.
     const problem =
@@ -239,6 +240,12 @@ function fromFile(file: string): string[] {
   return Object.entries(content).flatMap(([name, value]) => {
     if (REPEATED.includes(name) && Array.isArray(value)) return value.flatMap((one) => argument(name, one));
     const isMembers = name === 'cluster' && typeof value === 'object' && value !== null;
+    if (typeof value === 'object' && !isMembers) {
+      throw new UsageError(
+        `--config ${file}: "${name}" is ${value === null ? 'null' : 'a list or an object'}`,
+        'it takes a string, a number or a boolean',
+      );
+    }
     const text = isMembers
       ? Object.entries(value)
           .map(([id, address]) => `${id}=${address}`)
@@ -251,7 +258,9 @@ function fromFile(file: string): string[] {
 function argument(name: string, value: string): string[] {
   const isFlag = SERVE.options.some((option) => option.name() === name && option.isBoolean());
   if (!isFlag) return [`--${name}=${value}`];
-  return value === 'true' || value === '1' ? [`--${name}`] : [];
+  if (value === 'true' || value === '1') return [`--${name}`];
+  if (value === 'false' || value === '0') return [];
+  throw new UsageError(`the option ${name} is "${value}"`, 'it takes true or false');
 }
 
 /** What `actorum dev` adds to its node. */

@@ -1,13 +1,7 @@
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
-import {
-  type DescMethod,
-  type JsonValue,
-  type Message,
-  toBinary,
-  fromJson as toMessage,
-} from '@bufbuild/protobuf';
+import { type DescMethod, type Message, toBinary } from '@bufbuild/protobuf';
 import { status } from '@grpc/grpc-js';
-import { fromJson } from '../../../machines/json.ts';
+import { createDecoder, NotUtf8Error } from '../../core/util/utf8.ts';
 import { isCrossSiteLoad } from '../http/access.ts';
 import type { ByteBudget } from '../http/byte-budget.ts';
 import type { IdleConnections } from '../http/idle-connections.ts';
@@ -16,10 +10,10 @@ import { OpenResponses, READ_BYTES } from '../http/open-responses.ts';
 import { Turns } from '../http/turns.ts';
 import type { Caller, Calls } from './calls.ts';
 import { etcdError, RpcError, UNSERVED, unimplemented } from './errors.ts';
+import { parseRequest } from './gateway-requests.ts';
 import { convertToJson } from './json.ts';
 import { METHODS, VERSION } from './methods.ts';
 import { PROBES } from './probes.ts';
-import { MAX_DEPTH } from './requests.ts';
 import type { Output } from './stream.ts';
 
 /** etcd's JSON gateway: each call is a POST, and a stream is one JSON object after another. */
@@ -159,10 +153,10 @@ async function* splitObjects(
   let pending = '';
   let depth = 0;
   let place: 'outside' | 'string' | 'escape' = 'outside';
+  const decodeChunk = createDecoder({ stream: true });
   try {
-    for await (const chunk of request
-      .setEncoding('utf8')
-      .iterator({ destroyOnReturn: false }) as AsyncIterable<string>) {
+    for await (const bytes of request.iterator({ destroyOnReturn: false })) {
+      const chunk = decodeChunk(bytes);
       // Parsing many large requests in one turn would delay the node's heartbeats.
       if (pending.length >= READ_BYTES && !(await claimTurn()))
         throw new RpcError(status.CANCELLED, 'the connection has closed');
@@ -187,6 +181,10 @@ async function* splitObjects(
       if (rest !== '') budget.hold(request, rest.length, () => request.socket.destroy());
     }
     if (pending.trim() !== '') yield pending;
+  } catch (error) {
+    throw error instanceof NotUtf8Error
+      ? new RpcError(status.INVALID_ARGUMENT, 'the body is not UTF-8')
+      : error;
   } finally {
     budget.release(request);
     request.resume();
@@ -194,14 +192,9 @@ async function* splitObjects(
 }
 
 function decode({ requestBytes }: Calls, { input }: DescMethod, text: string): Message {
-  // A lease id may come as a number that a double cannot hold. No string of these messages contains a colon.
-  const exact = text.replace(/:\s*(-?\d{16,19})(?=\s*[,}])/g, ':"$1"');
   let message: Message;
   try {
-    message = toMessage(input, fromJson(exact) as JsonValue, {
-      ignoreUnknownFields: true,
-      recursionLimit: MAX_DEPTH,
-    });
+    message = parseRequest(input, text);
   } catch (error) {
     throw new RpcError(status.INVALID_ARGUMENT, (error as Error).message.slice(0, 300));
   }

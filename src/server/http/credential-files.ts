@@ -10,6 +10,7 @@ import type { Logger } from '../../core/host/log.ts';
 import { describeFileError, formatFileOption } from '../../core/host/secret-files.ts';
 import { type ClientToken, parseClientTokens } from '../../core/host/token.ts';
 import { UsageError } from '../../core/util/usage.ts';
+import { decodeText } from '../../core/util/utf8.ts';
 import type { Credentials, Tls } from '../transport/sockets.ts';
 import type { Live } from '../util/live.ts';
 
@@ -168,7 +169,7 @@ class CredentialFile {
   constructor(option: string, path: string) {
     this.title = formatFileOption(option, path);
     try {
-      this.#content = readFileSync(path, 'utf8');
+      this.#content = decodeText(readFileSync(path));
       if (statSync(path).isFile()) this.#path = resolve(path);
     } catch (error) {
       this.#content = error as Error;
@@ -179,7 +180,9 @@ class CredentialFile {
   async refresh(): Promise<boolean> {
     if (this.#path === null) return false;
     const before = this.#content;
-    this.#content = await readFile(this.#path, 'utf8').catch((error: Error) => error);
+    this.#content = await readFile(this.#path)
+      .then(decodeText)
+      .catch((error: Error) => error);
     return String(this.#content) !== String(before);
   }
 

@@ -353,6 +353,8 @@ function parseWatchedActors(request: FastifyRequest): readonly Watched[] {
       throw malformed(
         `actors[${position}] must have the strings "type" and "id", and may have the index "since"`,
       );
+    if (/\p{Surrogate}/u.test(id))
+      throw malformed(`actors[${position}].id has a lone surrogate, which no id has`);
     if (typeof replay !== 'boolean')
       throw malformed(`actors[${position}].replay is ${JSON.stringify(replay)}; it takes true or false`);
     return {

@@ -215,8 +215,9 @@ function routeCall({ clientRoutes }: RouteContext, batch: FastifyRequest, given:
   const match = typeof path === 'string' && !/[?#]/.test(path) ? PATH.exec(path) : null;
   if (match === null || !METHODS.includes(method) || !isFields(headers))
     throw malformed('a call needs a "method", and the "path" of one key or actor without a query');
-  if (body !== undefined && typeof body !== 'string')
-    throw malformed('the "body" of a call must be a string with JSON');
+  // As the body of a request of its own, a text with a lone surrogate would not be UTF-8.
+  if (body !== undefined && (typeof body !== 'string' || /\p{Surrogate}/u.test(body)))
+    throw malformed('the "body" of a call must be a string with JSON, and without lone surrogates');
   const own: { [name: string]: string } = batch.headers.accept?.includes(RICH_JSON)
     ? { accept: RICH_JSON }
     : {};

@@ -1,6 +1,6 @@
 import { createReadStream, writeFileSync } from 'node:fs';
-import { createInterface } from 'node:readline';
 import { type HttpAddress, isHttpUrl, readHttpAddress } from '../../core/host/http-address.ts';
+import { createLineSplitter } from '../../core/host/lines.ts';
 import { Feed } from '../../core/trace/feed.ts';
 import { parseHeader, parseRecord } from '../../core/trace/reader.ts';
 import { UsageError, writing } from '../../core/util/usage.ts';
@@ -114,9 +114,17 @@ async function readTraceFile(file: string) {
   };
 }
 
+/** The longest line of a trace. A step has the whole context of its actor. */
+const MAX_LINE_BYTES = 64 * 1024 * 1024;
+
 async function* linesOf(file: string): AsyncGenerator<string> {
+  const splitter = createLineSplitter({
+    limitBytes: MAX_LINE_BYTES,
+    warn: (text) => warn(`${file}: ${text}`),
+  });
   try {
-    yield* createInterface({ input: createReadStream(file, 'utf8'), crlfDelay: Number.POSITIVE_INFINITY });
+    for await (const chunk of createReadStream(file)) for (const { text } of splitter.push(chunk)) yield text;
+    for (const { text } of splitter.end()) yield text;
   } catch (error) {
     const { code, message } = error as NodeJS.ErrnoException;
     const problem = code === 'ENOENT' ? 'does not exist' : `cannot be read: ${message}`;

@@ -6,6 +6,7 @@ import type { ProtocolDefinition } from '../../core/maelstrom/protocol/definitio
 import { countMembers } from '../../core/maelstrom/protocol/roles.ts';
 import { SERVICE_NAMES } from '../../core/trace/format.ts';
 import { concurrencyOption, numberOption, oneOf, refuseOption, UsageError } from '../../core/util/usage.ts';
+import { decodeText, NotUtf8Error } from '../../core/util/utf8.ts';
 import type { Fault } from '../faults/fault.ts';
 import { checkTargets, faultHelp, readNemesis } from '../faults/grammar.ts';
 import { FAULTS } from '../faults/index.ts';
@@ -252,9 +253,10 @@ function readNodes({ nodeCount, nodes, node = [], nodesFile = [] }: TestArgument
 
 function readNames(file: string): string[] {
   try {
-    return readFileSync(file, 'utf8').match(/\S+/g) ?? [];
-  } catch {
-    throw new UsageError(`--nodes-file is "${file}", which cannot be read`, 'it takes a file of node names');
+    return decodeText(readFileSync(file)).match(/\S+/g) ?? [];
+  } catch (error) {
+    const problem = error instanceof NotUtf8Error ? 'is not UTF-8' : 'cannot be read';
+    throw new UsageError(`--nodes-file is "${file}", which ${problem}`, 'it takes a file of node names');
   }
 }
 

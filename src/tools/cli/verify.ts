@@ -1,11 +1,11 @@
 import { closeSync, fstatSync, openSync, readSync, statSync } from 'node:fs';
 import { basename } from 'node:path';
-import { StringDecoder } from 'node:string_decoder';
 import { type Json, parseJson } from '../../../machines/json.ts';
 import { monotonicMs } from '../../core/host/clock.ts';
 import { counted, formatNumber } from '../../core/util/format.ts';
 import { commandLine } from '../../core/util/shell.ts';
 import { UsageError } from '../../core/util/usage.ts';
+import { createDecoder, NotUtf8Error } from '../../core/util/utf8.ts';
 import { Column } from '../histories/column.ts';
 import { HistoryError, type HistoryEvent } from '../histories/history.ts';
 import { findInitialValue, withEmptyRegisters } from '../histories/initial-value.ts';
@@ -316,11 +316,11 @@ class HistoryFile {
       // The size of a pipe is 0.
       const { size } = fstatSync(descriptor);
       const stepBytes = process.stderr.isTTY ? MIB : Math.max(LARGE_BYTES, size / 10);
-      const [buffer, decoder] = [Buffer.alloc(MIB / 16), new StringDecoder()];
+      const [buffer, decode] = [Buffer.alloc(MIB / 16), createDecoder({ stream: true })];
       for (let read = 0, shown = 0; ; ) {
         const length = this.#attempt(() => readSync(descriptor, buffer));
         if (length === 0) return;
-        yield decoder.write(buffer.subarray(0, length));
+        yield this.#attempt(() => decode(buffer.subarray(0, length)));
         read += length;
         if (read < Math.max(LARGE_BYTES, shown + stepBytes)) continue;
         [shown, this.#isLarge] = [read, true];
@@ -337,6 +337,11 @@ class HistoryFile {
     try {
       return work();
     } catch (error) {
+      if (error instanceof NotUtf8Error)
+        throw new UsageError(
+          `"${this.#file}" is not UTF-8`,
+          'convert it to that encoding, such as with iconv',
+        );
       const { code, message } = error as NodeJS.ErrnoException;
       const why =
         code === 'ENOENT'

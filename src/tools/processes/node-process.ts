@@ -191,7 +191,8 @@ function readLines(
   warn: (problem: string) => void,
 ): void {
   if (onLine === undefined || !(pipe instanceof Readable)) return;
-  const splitter = createLineSplitter({ limitBytes: LINE_LIMIT_BYTES, warn });
+  // Maelstrom does not accept a byte order mark from a node.
+  const splitter = createLineSplitter({ limitBytes: LINE_LIMIT_BYTES, warn, keepsMark: true });
   pipe.on('error', () => {});
   pipe.on('data', (chunk: Uint8Array) => {
     for (const { text } of splitter.push(chunk)) onLine(text);

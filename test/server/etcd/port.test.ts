@@ -67,6 +67,31 @@ async function watch(client: EtcdClient, request: object) {
 const revisionsOf = (responses: Message[]) =>
   responses.flatMap(({ events = [] }) => events.map(({ kv }: Message) => Number(kv.mod_revision)));
 
+it('refuses a value that the gateway would have to guess, and ignores unknown fields', async () => {
+  const { url, client } = await start();
+  const post = (body: string | Buffer) => fetch(`${url}/v3/kv/txn`, { method: 'POST', body });
+  const deleteIf = (compare: object) =>
+    JSON.stringify({ success: [{ request_txn: { compare: [{ key, ...compare }], success: [DELETE] } }] });
+  const DELETE = { request_delete_range: { key } };
+  await client.call('kv/put', { key, value: btoa('me') });
+  for (const [body, text] of [
+    [deleteIf({ target: 'VALUE', result: 'NOT_EQUALS', value: btoa('me') }), 'result is "NOT_EQUALS"'],
+    [deleteIf({ target: 'version', version: 1 }), 'it takes VERSION, CREATE'],
+    [deleteIf({ target: 'VALUE', value: 'bW U=' }), 'it takes Base64'],
+    [deleteIf({ target: 'LEASE', lease: '' }), 'a whole number'],
+    [deleteIf({ target: 'VERSION', version: '0x1' }), 'a whole number'],
+    [Buffer.from(deleteIf({ version: 1, note: 'ü' }), 'latin1'), 'not UTF-8'],
+  ] as const)
+    expect(await (await post(body)).json()).toMatchObject({
+      code: 3,
+      message: expect.stringContaining(text),
+    });
+  expect((await client.call('kv/range', { key })).kvs).toHaveLength(1);
+
+  expect((await post(`\ufeff${deleteIf({ target: 0, version: 1, note: { a: 'ü' } })}`)).status).toBe(200);
+  expect((await client.call('kv/range', { key })).kvs).toBeUndefined();
+});
+
 it('shares its keys with HTTP, and a backup keeps their bytes, revisions and leases', async () => {
   const [{ cluster, client }, copy] = await Promise.all([startServed(), startServed()]);
   const { ID: lease } = await client.call('lease/grant', { TTL: 600 });

@@ -4,6 +4,7 @@ import { dirname, extname, relative, sep } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import type { Loader, TransformFailure, TransformOptions, TransformResult } from 'esbuild';
 import { fromJson } from '../../../../machines/json.ts';
+import { decodeText } from '../../util/utf8.ts';
 import { packageVersion } from '../package.ts';
 import { keyOf, readCache, writeCache } from './cache.ts';
 import { declaredFormatOf, type Format, needsCompiler, type Settings } from './resolve.ts';
@@ -144,9 +145,19 @@ function createJob(file: string, format: Format, settings: Settings): Job {
           define: { 'import.meta': JSON.stringify(meta) },
         }),
   };
-  const source = readFileSync(file, 'utf8');
+  const source = isInstalled ? readFileSync(file, 'utf8') : readOwnSource(file);
   versions ??= [CACHE_FORMAT, packageVersion(), require('esbuild/package.json').version];
   return { file, format, source, options, key: keyOf(versions, file, options, source) };
+}
+
+/** @throws SyntaxError if the file is not UTF-8. Its texts, such as the names of states, would be stored changed */
+function readOwnSource(file: string): string {
+  const bytes = readFileSync(file);
+  try {
+    return decodeText(bytes);
+  } catch (error) {
+    throw new SyntaxError(`${file}: ${(error as Error).message}`);
+  }
 }
 
 /** Returns the result if it needs no compiler: because it is known, or because Node.js can run the file. */

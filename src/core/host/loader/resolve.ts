@@ -240,6 +240,5 @@ function isFile(path: string): boolean {
 
 function readManifest(directory: string): Manifest {
   const file = join(directory, 'package.json');
-  // `trim` also removes a byte order mark.
-  return isFile(file) ? Object(fromJson(readFileSync(file, 'utf8').trim())) : {};
+  return isFile(file) ? Object(fromJson(new TextDecoder().decode(readFileSync(file)))) : {};
 }
