@@ -15,6 +15,7 @@ import { check } from '../model-check/check.ts';
 import { formatRegressionTest, splitComposedActor, type TestSubject } from '../model-check/counterexample.ts';
 import { jsonText, type Model } from '../model-check/model.ts';
 import { PROTOCOLS, type ProtocolSearch } from '../model-check/models/index.ts';
+import { TIME_IS_OVER } from '../model-check/protocol/budget.ts';
 import { type ProtocolBounds, ProtocolCheck } from '../model-check/protocol/check.ts';
 import { recordTrace } from '../model-check/protocol/counterexample.ts';
 import { predictBound, suggestBound } from '../model-check/protocol/growth.ts';
@@ -52,13 +53,13 @@ const ROUNDS_SECONDS = 30;
 /** The bounds of a user's protocol. */
 const OWN_LIMITS = new Map<string, { min: number; max: number; help?: string }>([
   ['nodes', { min: 1, max: 25 }],
-  ['crashes', { min: 0, max: 9, help: 'crashes that keep only the durable fields (default: 0)' }],
+  ['crashes', { min: 0, max: 9, help: 'crashes that keep only the durable fields (default: 0, then 1)' }],
   [
     'timeouts',
     {
       min: 0,
       max: 99,
-      help: 'timers that fire at each node or client before the faults end (default: no limit)',
+      help: 'timers that fire at each node or client before the faults end (default: 0, 1, 2, then no limit)',
     },
   ],
   ['losses', { min: 0, max: 9, help: 'messages that the network loses (default: as the protocol assumes)' }],
@@ -74,18 +75,18 @@ const BOUNDED = verdictCommand(
 
 The file exports a scenario (docs/test-your-actors.md) or a protocol (docs/write-a-protocol.md). In place of a file, you can name one of Actorum's protocols: ${inWords(PROTOCOLS.map(({ name }) => name))}. A property that no search could have violated is reported as "not exercised".
 
-Without a bound, your protocol is checked in rounds with more and more timeouts and crashes, for up to ${ROUNDS_SECONDS} s. With --nodes, --crashes, --timeouts, --losses or --max-states, there is one search, which has no time limit by default.`,
+Your protocol is checked in rounds with more and more timeouts and crashes, for up to ${ROUNDS_SECONDS} s. --timeouts and --crashes fix their bound in every round. With both, there is one search, which has no time limit by default.`,
 ).usage('<file | protocol> [options]');
 for (const [limit, { help }] of OWN_LIMITS)
   if (help) BOUNDED.option(`--${limit} <n>`, `for a protocol: ${help}`);
 const CHECK = BOUNDED.option(
   '--max-states <n>',
-  'stop after exploring this many states',
+  'stop after exploring this many states, or end a round',
   integer(0, Number.MAX_SAFE_INTEGER),
 )
   .option(
     '--seconds <n>',
-    `stop after this many seconds (default: ${ROUNDS_SECONDS} for rounds, and otherwise no limit)`,
+    `stop after this many seconds (default: ${ROUNDS_SECONDS} for rounds without --max-states, and otherwise no limit)`,
     integer(0, Number.MAX_SAFE_INTEGER),
   )
   .option('--test <file>', 'write the counterexample as a Vitest test');
@@ -102,7 +103,7 @@ CHECK.addHelpText(
   `
 Examples:
   npx actorum check examples/protocols/paxos.ts
-  npx actorum check examples/protocols/raft.ts --timeouts 1
+  npx actorum check examples/protocols/raft.ts --timeouts 1 --crashes 0
   npx actorum check examples/order/order.ts
   npx actorum check raft --timeouts 2 --writes 1
 
@@ -307,6 +308,27 @@ function needsHint(soFar: SearchProgress, cpuMs: number): boolean {
   return cpuMs >= HINT_AFTER.cpuMs || soFar.bytes > soFar.states * HINT_AFTER.stalledBytesPerState;
 }
 
+/** Returns a function for the progress of searches. It warns once if a value seems to grow without a bound. */
+function createGrowthWatcher(progress: ProgressLine, deadlineMs: number) {
+  let nextHintMs = monotonicMs() + HINT_INTERVAL_MS;
+  let watched: { search: ProtocolCheck; beganUsage: NodeJS.CpuUsage; hasPredicted: boolean } | undefined;
+  return (search: ProtocolCheck, soFar: SearchProgress): void => {
+    if (watched?.search !== search) watched = { search, beganUsage: process.cpuUsage(), hasPredicted: false };
+    if (monotonicMs() < nextHintMs) return;
+    if (!needsHint(soFar, process.cpuUsage(watched.beganUsage).user / 1000)) return;
+    let advice = suggestBound(search.model);
+    if (advice === null && !watched.hasPredicted) {
+      const endMs = Math.min(monotonicMs() + MAX_PREDICTION_MS, deadlineMs);
+      advice = predictBound(search.model, () => monotonicMs() >= endMs);
+      watched.hasPredicted = true;
+    }
+    nextHintMs = advice === null ? monotonicMs() + HINT_INTERVAL_MS : Number.POSITIVE_INFINITY;
+    if (advice === null) return;
+    progress.end();
+    warn(`this search may have no end: ${advice}`);
+  };
+}
+
 /** A finished search of a user's protocol, with the options that repeat it, and the verdict of the whole command. */
 type ProtocolOutcome = Pick<Round, 'check' | 'conclusion'> & {
   readonly settings: ProtocolBounds;
@@ -315,16 +337,25 @@ type ProtocolOutcome = Pick<Round, 'check' | 'conclusion'> & {
   readonly details?: object;
 };
 
-function searchInRounds(path: string, protocol: ProtocolDefinition, options: RunOptions): ProtocolOutcome {
-  const { seconds = ROUNDS_SECONDS, consistencyModels } = options;
-  const common = { ...(consistencyModels && { consistencyModels }) };
+function searchInRounds(
+  path: string,
+  protocol: ProtocolDefinition,
+  fixed: ProtocolBounds,
+  options: RunOptions,
+): ProtocolOutcome {
+  const { maxStates, seconds = maxStates === undefined ? ROUNDS_SECONDS : Number.POSITIVE_INFINITY } =
+    options;
   const progress = new ProgressLine();
+  const watchGrowth = createGrowthWatcher(progress, monotonicMs() + seconds * 1000);
   let roundBeganMs = monotonicMs();
+  let lacksTime = false;
   const result = checkInRounds(protocol, {
-    ...common,
+    fixed,
+    maxStates: maxStates ?? MAX_STATES,
     timeMs: seconds * 1000,
-    onProgress(bounds, soFar) {
+    onProgress(bounds, soFar, search) {
       if (options.json || options.quiet) return;
+      if (bounds.timeouts === undefined) watchGrowth(search, soFar);
       const elapsedSeconds = (monotonicMs() - roundBeganMs) / 1000;
       progress.show(() => `${path}, ${describeRound(bounds)}: ${progressText(soFar, elapsedSeconds)}`);
     },
@@ -332,8 +363,11 @@ function searchInRounds(path: string, protocol: ProtocolDefinition, options: Run
       progress.end();
       printDetail(options, `${formatRound(round, elapsedMs / 1000)}\n`);
       roundBeganMs = monotonicMs();
+      lacksTime ||= round.conclusion.type === 'cut off' && round.conclusion.reason === TIME_IS_OVER;
     },
   });
+  if (lacksTime && result.rounds.at(-1)!.conclusion.type !== 'counterexample')
+    printDetail(options, `The rounds had ${seconds} s. --seconds gives them more time.\n`);
   printDetail(options, '\n');
   const { check, conclusion, bounds } = findDecisiveRound(result);
   const isCovered =
@@ -342,37 +376,22 @@ function searchInRounds(path: string, protocol: ProtocolDefinition, options: Run
     covered: isCovered ? result.rounds.map((one) => one.bounds) : [],
     unfinished: result.unfinished,
   };
-  return { check, conclusion, settings: { ...bounds, ...common }, verdict: concludeRounds(result), details };
+  return { check, conclusion, settings: { ...fixed, ...bounds }, verdict: concludeRounds(result), details };
 }
 
 function searchOnce(
   path: string,
   protocol: ProtocolDefinition,
-  bounds: ProtocolBounds,
+  settings: ProtocolBounds,
   options: RunOptions,
 ): ProtocolOutcome {
-  const { seconds = Number.POSITIVE_INFINITY, maxStates = MAX_STATES, consistencyModels } = options;
-  const settings = { ...bounds, ...(consistencyModels && { consistencyModels }) };
-  const beganMs = monotonicMs();
+  const { seconds = Number.POSITIVE_INFINITY, maxStates = MAX_STATES } = options;
+  const deadlineMs = monotonicMs() + seconds * 1000;
   const progress = new ProgressLine();
-  const showProgress = followProgress(progress, path, beganMs + seconds * 1000, options);
-  let nextHintMs = beganMs + HINT_INTERVAL_MS;
-  const beganUsage = process.cpuUsage();
-  let hasPredicted = false;
+  const showProgress = followProgress(progress, path, deadlineMs, options);
+  const watchGrowth = createGrowthWatcher(progress, deadlineMs);
   const onProgress = (soFar: SearchProgress): boolean => {
-    if (monotonicMs() >= nextHintMs && needsHint(soFar, process.cpuUsage(beganUsage).user / 1000)) {
-      let advice = suggestBound(search.model);
-      if (advice === null && !hasPredicted) {
-        const endMs = Math.min(monotonicMs() + MAX_PREDICTION_MS, beganMs + seconds * 1000);
-        advice = predictBound(search.model, () => monotonicMs() >= endMs);
-        hasPredicted = true;
-      }
-      nextHintMs = advice === null ? monotonicMs() + HINT_INTERVAL_MS : Number.POSITIVE_INFINITY;
-      if (advice !== null) {
-        progress.end();
-        warn(`this search may have no end: ${advice}`);
-      }
-    }
+    watchGrowth(search, soFar);
     return showProgress(soFar);
   };
   const search: ProtocolCheck = new ProtocolCheck(protocol, { ...settings, maxStates, onProgress });
@@ -401,14 +420,15 @@ async function checkProtocol(
     if (!settings?.includes('consistencyModels')) warn(`--consistency-models has no effect on ${subject}`);
   }
   const beganMs = monotonicMs();
-  const isBounded = given.size > 0 || options.maxStates !== undefined;
+  const fixed = { ...bounds, ...(consistencyModels && { consistencyModels }) };
+  const isOneSearch = given.has('timeouts') && given.has('crashes');
   const {
     check: search,
     conclusion,
     settings,
     verdict,
     details,
-  } = isBounded ? searchOnce(path, protocol, bounds, options) : searchInRounds(path, protocol, options);
+  } = (isOneSearch ? searchOnce : searchInRounds)(path, protocol, fixed, options);
   const result = summarize(search, conclusion);
   // Explaining a counterexample may take a second search.
   const isExplained = !(json || options.quiet);

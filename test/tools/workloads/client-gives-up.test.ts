@@ -8,7 +8,7 @@ import { type Command, openProject } from './progress/project.ts';
 const run = openProject('impatient-clients.mjs');
 
 const OPTIONS = {
-  check: '--timeouts 1',
+  check: '--timeouts 1 --crashes 0',
   sim: '--test-count 3 --time-limit 1 --rate 20',
   test: '--time-limit 1 --rate 20 --settle-time 1 --recovery-timeout 3',
 };

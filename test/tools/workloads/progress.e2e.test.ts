@@ -14,7 +14,9 @@ const OPTIONS = {
 const COMMANDS: Command[] = ['check', 'sim', ...soakOnly('test' as const)];
 
 function judge(command: Command, call: string, nodes = 'n1', options = '') {
-  const more = { check: nodes === 'n1' ? '' : '--timeouts 1', sim: '', test: `--nodes ${nodes}` }[command];
+  const more = { check: nodes === 'n1' ? '' : '--timeouts 1 --crashes 0', sim: '', test: `--nodes ${nodes}` }[
+    command
+  ];
   return run(command, call, `${OPTIONS[command]} ${more} ${options}`);
 }
 

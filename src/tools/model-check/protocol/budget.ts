@@ -16,6 +16,7 @@ const POLLS_PER_CLOCK_READING = 64;
 const MEMORY_INTERVAL = 32 * COSTS.newStep;
 
 export const MEMORY_IS_FULL = 'memory is nearly full';
+export const TIME_IS_OVER = 'it has reached the time limit';
 
 type BudgetOptions = { readonly maxStates: number; readonly batch: number; readonly edgesPerMove: number };
 
@@ -65,6 +66,6 @@ export class Budget {
       this.#measuredAt = this.spent;
       if (isMemoryNearlyFull()) throw new CutOff(MEMORY_IS_FULL);
     }
-    if (this.#shouldStop()) throw new CutOff('it has reached the time limit');
+    if (this.#shouldStop()) throw new CutOff(TIME_IS_OVER);
   }
 }

@@ -153,7 +153,7 @@ export function concludeRounds(result: RoundsResult): Conclusion {
     judgements.push(limited('the search', 'bound', text));
   }
   const bounds = `with ${result.rounds.map((one) => describeRound(one.bounds)).join(', and with ')}`;
-  return conclude(judgements, { bounds, gaps: listGaps(check, true) });
+  return conclude(judgements, { bounds, gaps: listGaps(check, result.variesCrashes) });
 }
 
 /** The line that a round prints when it ends. */

@@ -9,7 +9,7 @@ import { type CheckConclusion, type ProtocolBounds, ProtocolCheck } from './chec
 /**
  * Checks a protocol in rounds, each with more timeouts or crashes, until the time is over (Musuvathi and Qadeer,
  * "Iterative Context Bounding for Systematic Testing of Multithreaded Programs", 2007). Each round is a check of its
- * own, so the same bounds on the command line repeat it.
+ * own, so the same bounds on the command line repeat it. A bound that the user has fixed is the same in every round.
  */
 
 /** `timeouts` is absent if there is no limit. */
@@ -38,10 +38,14 @@ export type Round = {
   readonly conclusion: CheckConclusion;
 };
 
-export type RoundsOptions = Pick<ProtocolBounds, 'consistencyModels'> & {
+export type RoundsOptions = {
+  /** The same for all rounds. */
+  readonly fixed?: ProtocolBounds;
+  /** For each round. */
+  readonly maxStates?: number;
   readonly timeMs: number;
   /** Called periodically during a round. */
-  onProgress?(bounds: RoundBounds, progress: Progress): void;
+  onProgress?(bounds: RoundBounds, progress: Progress, check: ProtocolCheck): void;
   onRound?(round: Round, elapsedMs: number): void;
   readonly nowMs?: () => number;
 };
@@ -51,15 +55,17 @@ export type RoundsResult = {
   readonly rounds: readonly Round[];
   /** The bounds of the rounds that have not ended. */
   readonly unfinished: readonly RoundBounds[];
+  readonly variesCrashes: boolean;
 };
 
 export function checkInRounds(protocol: ProtocolDefinition, options: RoundsOptions): RoundsResult {
-  const { timeMs, consistencyModels, nowMs = monotonicMs } = options;
+  const { fixed = {}, maxStates = Number.POSITIVE_INFINITY, timeMs, nowMs = monotonicMs } = options;
+  const variesCrashes = fixed.crashes === undefined;
   const startMs = nowMs();
   const unfinished: RoundBounds[] = [];
   /** The `sometimes` properties that have held in some round. */
   const met = new Set<string>();
-  let waiting = ROUNDS.filter(({ crashes }) => crashes === 0 || mayCrash(protocol));
+  let waiting = listRounds(protocol, fixed);
   let ended: Round[] = [];
   let firstCutOff: Round | null = null;
   for (let next = waiting.shift(); next !== undefined; next = waiting.shift()) {
@@ -69,10 +75,11 @@ export function checkInRounds(protocol: ProtocolDefinition, options: RoundsOptio
     const listLater = (): RoundBounds[] =>
       waiting.filter((one) => check.reactions.coverage.hasReachedTimeouts || one.crashes !== bounds.crashes);
     const check: ProtocolCheck = new ProtocolCheck(protocol, {
+      ...fixed,
       ...bounds,
-      ...(consistencyModels && { consistencyModels }),
+      maxStates,
       onProgress(progress) {
-        options.onProgress?.(bounds, progress);
+        options.onProgress?.(bounds, progress, check);
         const shareMs = (startMs + timeMs - beganMs) / (listLater().length + 1);
         return nowMs() >= Math.max(startMs + SHARE_IN_ORDER * timeMs, beganMs + shareMs);
       },
@@ -81,7 +88,7 @@ export function checkInRounds(protocol: ProtocolDefinition, options: RoundsOptio
     const round = { bounds, check, conclusion };
     options.onRound?.(round, nowMs() - beganMs);
     if (conclusion.type === 'counterexample' || conclusion.type === 'nondeterminism')
-      return { rounds: [round], unfinished };
+      return { rounds: [round], unfinished, variesCrashes };
     for (const name of check.met) met.add(name);
     if (conclusion.type === 'cut off') {
       unfinished.push(bounds);
@@ -100,16 +107,25 @@ export function checkInRounds(protocol: ProtocolDefinition, options: RoundsOptio
   const open = [...unfinished, ...waiting].filter(
     (one) => !ended.some(({ bounds }) => includes(bounds, one)),
   );
-  if (firstCutOff !== null) return { rounds: [firstCutOff], unfinished: open };
-  return { rounds: ended.map((round) => combine(round, ended, met, open.length > 0)), unfinished: open };
+  if (firstCutOff !== null) return { rounds: [firstCutOff], unfinished: open, variesCrashes };
+  return {
+    rounds: ended.map((round) => combine(round, ended, met, open.length > 0)),
+    unfinished: open,
+    variesCrashes,
+  };
 }
 
-/** As in `sim`, the only node of a cluster does not crash for good. */
-function mayCrash(protocol: ProtocolDefinition): boolean {
-  return protocol.roles.some(
-    ({ failures }) =>
-      failures === 'crash-recovery' || (failures === 'crash-stop' && countNodes(protocol) > 1),
+function listRounds(protocol: ProtocolDefinition, fixed: ProtocolBounds): RoundBounds[] {
+  const { nodes = countNodes(protocol) } = fixed;
+  // As in `sim`, the only node of a cluster does not crash for good.
+  const mayCrash = protocol.roles.some(
+    ({ failures }) => failures === 'crash-recovery' || (failures === 'crash-stop' && nodes > 1),
   );
+  const rounds = ROUNDS.filter(({ crashes }) => crashes === 0 || mayCrash).map((round) => {
+    const { timeouts = round.timeouts, crashes = round.crashes } = fixed;
+    return { ...(timeouts !== undefined && { timeouts }), crashes };
+  });
+  return [...new Map(rounds.map((round) => [describeRound(round), round])).values()];
 }
 
 function includes(larger: RoundBounds, smaller: RoundBounds): boolean {

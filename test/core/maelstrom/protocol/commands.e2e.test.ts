@@ -69,9 +69,9 @@ describe.each([
 it.each([
   ['lww', '--nodes 2 --crashes 1', 'Date.now() = '],
   ['three-phase-commit', '--crashes 1', 'does not hold: no node commits while another aborts'],
-  ['termination', '--nodes 3', 'does not hold: only a real termination is detected'],
-  ['maekawa', '--nodes 3', 'may never happen: every request is served'],
-  ...soakOnly(['raft', '--timeouts 1', 'does not hold: the replies are linearizable']),
+  ['termination', '--crashes 0', 'does not hold: only a real termination is detected'],
+  ['maekawa', '--crashes 0', 'may never happen: every request is served'],
+  ...soakOnly(['raft', '--timeouts 1 --crashes 0', 'does not hold: the replies are linearizable']),
 ])('check passes the example %s, and finds its bug', async (name, bounds, text) => {
   const source = readFileSync(`examples/protocols/${name}.ts`, 'utf8');
   expect(await check(`${save(`${name}.ts`, source)} ${bounds}`)).toMatchObject(ending(0, 'no violation'));
@@ -340,7 +340,12 @@ describe('the tutorial', () => {
     const failed = await check(election);
     expect(failed).toMatchObject(ending(1, counterexample));
     expect(failed.stdout).toMatch(/^(.*: covered .*\n){2}0 timeouts and 1 crash: a violation/);
-    expect(await check(`${election} --nodes 3`)).toMatchObject(ending(0, 'crashes (add --crashes 1)'));
+    for (const option of ['--nodes 3', '--timeouts 1', '--losses 1', '--max-states 10000'])
+      expect(await check(`${election} ${option}`), option).toMatchObject(
+        ending(1, 'and 1 crash: a violation'),
+      );
+    for (const options of ['--crashes 0', '--crashes 0 --timeouts 1'])
+      expect(await check(`${election} ${options}`)).toMatchObject(ending(0, 'crashes (add --crashes 1)'));
     expect(await sim(`${election} --seed 1 --test-count 100`)).toMatchObject(ending(1, 'at most one leader'));
     expect(await check(fixed)).toMatchObject(ending(0, 'hold with any number of timeouts and 1 crash'));
     expect(JSON.parse((await check(`${fixed} --json`)).stdout)).toMatchObject({
@@ -415,7 +420,7 @@ it('sim claims no goal if every run has left "assuming" before it could be watch
 it('check passes the example synod, and finds its bug', async () => {
   const source = readFileSync('examples/protocols/synod.ts', 'utf8');
   // The explicit search would store more states than this.
-  const options = '--nodes 5 --max-states 1000000';
+  const options = '--nodes 5 --crashes 0 --max-states 1000000';
   expect(await check(`${save('synod.ts', source)} ${options}`)).toMatchObject(
     ending(0, 'OK: all properties hold'),
   );

@@ -5,14 +5,14 @@ import { afterAll } from 'vitest';
 
 /** The lessons of the four stores: the solution, and the anomaly of the first attempt. */
 export const STORES = [
-  { lesson: 'lin-kv', solution: 'raft', bounds: '--timeouts 1', mistake: /not.linearizable/i },
+  { lesson: 'lin-kv', solution: 'raft', bounds: '--timeouts 1 --crashes 0', mistake: /not.linearizable/i },
   {
     lesson: 'read-your-writes',
     solution: 'read-your-writes',
     bounds: '--crashes 1',
     mistake: /violat.* read-your-writes/,
   },
-  { lesson: 'lww', solution: 'lww', bounds: '', mistake: /did not converge|is held with ts/ },
+  { lesson: 'lww', solution: 'lww', bounds: '--crashes 0', mistake: /did not converge|is held with ts/ },
   {
     lesson: 'version-vectors',
     solution: 'version-vectors',

@@ -2,6 +2,7 @@ import { describe, expect, it } from 'vitest';
 import { assign } from 'xstate';
 import { always, type ProtocolDefinition, sometimes } from '../../../../src/core/maelstrom/protocol/index.ts';
 import { check } from '../../../../src/tools/model-check/check.ts';
+import type { ProtocolBounds } from '../../../../src/tools/model-check/protocol/check.ts';
 import { concludeRounds } from '../../../../src/tools/model-check/protocol/report.ts';
 import { checkInRounds, type RoundBounds } from '../../../../src/tools/model-check/protocol/rounds.ts';
 import { SOAK } from '../../../support/more.ts';
@@ -15,10 +16,15 @@ const nameOf = ({ timeouts, crashes }: RoundBounds) => `${timeouts ?? 'any'}/${c
  * Checks with a clock that stands still, except in some rounds.
  * @param isEndless in these rounds, 2.5 s pass whenever the search looks at the clock
  */
-function runRounds(protocol: ProtocolDefinition, isEndless = (_: RoundBounds) => false) {
+function runRounds(
+  protocol: ProtocolDefinition,
+  isEndless = (_: RoundBounds) => false,
+  fixed: ProtocolBounds = {},
+) {
   let nowMs = 0;
   const names: string[] = [];
   const result = checkInRounds(protocol, {
+    fixed,
     timeMs: TIME_MS,
     nowMs: () => nowMs,
     onProgress(bounds) {
@@ -69,6 +75,25 @@ describe('the rounds', () => {
     ],
   ])('are skipped if they add no state to a protocol %s', (_, protocol, names) => {
     expect(runRounds(protocol)).toMatchObject({ names, exitCode: 0 });
+  });
+
+  it.each([
+    [{ nodes: 2 }, ['0/0', '1/0', '0/1', '1/1', '2/0', '2/1', 'any/0', 'any/1']],
+    [{ losses: 1 }, ['0/0', '1/0', '0/1', '1/1', '2/0', '2/1', 'any/0', 'any/1']],
+    [{ timeouts: 3 }, ['3/0', '3/1']],
+    [{ crashes: 0 }, ['0/0', '1/0', '2/0', 'any/0']],
+    [{ crashes: 2, nodes: 1 }, ['0/2', '1/2', '2/2', 'any/2']],
+  ])('vary what %j does not fix', (fixed, names) => {
+    const result = runRounds(ticker(3, {}), undefined, fixed);
+    expect(result).toMatchObject({ names, exitCode: 0 });
+    expect(result.unchecked.includes('crashes (add --crashes 1)')).toBe(Object(fixed).crashes === 0);
+  });
+
+  it('have the number of nodes that the user has fixed', () => {
+    const properties = [always('there are two nodes', (nodes) => Object.keys(Object(nodes)).length === 2)];
+    expect(runRounds(ticker(0, { properties }), undefined, { nodes: 2 }).exitCode).toBe(0);
+    const stopping = ticker(0, { failures: 'crash-stop' });
+    expect(runRounds(stopping, undefined, { nodes: 1 }).names).toEqual(['0/0', '1/0']);
   });
 
   it('end in time if a value keeps growing, and the verdict names what they have covered', () => {
