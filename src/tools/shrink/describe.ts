@@ -3,10 +3,10 @@ import type { AnyMachineSnapshot } from 'xstate';
 import { ROOT } from '../../core/maelstrom/protocol/node-actor.ts';
 import { roleOf } from '../../core/maelstrom/protocol/roles.ts';
 import { formatMs, formatSeconds } from '../../core/util/format.ts';
+import { describeFaults, type NetworkFault, type RunFaults } from '../steps/faults.ts';
 import { FAULTS_END, foldRepeats, hide, type Row } from '../steps/print.ts';
 import {
   createStep,
-  describeAmnesia,
   describeInFlight,
   describeMessage,
   describeNode,
@@ -20,13 +20,14 @@ import {
 } from '../steps/record.ts';
 import { describeBody, valueText } from '../steps/values.ts';
 import type { LogEvent, RecordedRun, Sent } from './recorded-run.ts';
+import { Replay } from './replay.ts';
 
 /** A recorded run, for people. */
 export type RunDescription = {
   readonly rows: readonly Row[];
   /** The last state of each node. */
   readonly states: readonly string[];
-  /** The traps of XState that the run has met, and a default assumption that it relies on. */
+  /** The traps of XState that the run has met, and the assumptions that it relies on. */
   readonly notes: readonly string[];
 };
 
@@ -74,16 +75,39 @@ export function describeRun(run: RecordedRun, untilMs: number): RunDescription {
     if (rows.length > 0 && hadFaults) rows.push({ timeMs, text: FAULTS_END });
     rows.push(...[...listOutages(run, timeMs, untilMs), ...recovery].sort((a, b) => a.timeMs! - b.timeMs!));
   }
-  const crashed = underFaults.flatMap(({ type, actor }) => (type === 'crash' ? actor : []));
   return {
     rows,
     states: describer.describeEnd(healed >= 0 && !Number.isFinite(untilMs)),
     notes: [
       ...new Set(describer.unhandled),
       ...listMissingReenters(describer.effects),
-      ...describeAmnesia(run.protocol.roles, run.cluster.names, crashed),
+      ...describeFaults(run.protocol, run.cluster.names, listFaults(run, underFaults)),
     ],
   };
+}
+
+/** The faults that the steps show. A run that is not shrunk has every fault of the network, which says nothing. */
+function listFaults(run: RecordedRun, log: readonly LogEvent[]): RunFaults {
+  const network = new Set<NetworkFault>();
+  const hasChart = (name: string) => run.cluster.names.includes(name) || run.network.peerClients.has(name);
+  const positions = new Map(log.flatMap(({ sent }) => sent).map((message, position) => [message, position]));
+  const received = new Set<Sent>();
+  /** For each link, the position of the latest sent message that has arrived. */
+  const latest = new Map<string, number>();
+  for (const { type, message } of run instanceof Replay ? log : []) {
+    if (message === undefined || !hasChart(message.src) || !hasChart(message.dest)) continue;
+    if (type === 'loss') {
+      network.add('loss');
+      continue;
+    }
+    const [link, position] = [`${message.src} ${message.dest}`, positions.get(message) ?? 0];
+    if (received.has(message)) network.add('duplicate');
+    else if (position < (latest.get(link) ?? 0)) network.add('reordering');
+    else latest.set(link, position);
+    received.add(message);
+  }
+  const crashed = log.flatMap(({ type, actor }) => (type === 'crash' ? actor : []));
+  return { network: [...network], crashed, areNeeded: false };
 }
 
 /** A hang ends in retries that differ only in their numbers. Keeps two of each kind of step, and the last step. */

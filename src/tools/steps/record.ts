@@ -2,7 +2,6 @@ import { group } from 'd3-array';
 import type { AnyMachineSnapshot, AnyStateNode, AnyTransitionDefinition } from 'xstate';
 import { hasTransitionFor } from '../../core/maelstrom/protocol/definition.ts';
 import { isClient, ROOT } from '../../core/maelstrom/protocol/node-actor.ts';
-import { type ProtocolRole, roleOf } from '../../core/maelstrom/protocol/roles.ts';
 import { eventText } from '../../core/runtime/introspection/labels.ts';
 import { counted } from '../../core/util/format.ts';
 import { formatStatePath, listLeafPaths } from '../../core/util/state-paths.ts';
@@ -156,27 +155,6 @@ export function listMissingReenters(steps: Iterable<Taken>): string[] {
     }
   }
   return [...notes];
-}
-
-/**
- * Says which assumption is behind a run in which a node without durable fields crashes.
- * @param isMinimal whether no step of the run can be left out
- */
-export function describeAmnesia(
-  roles: readonly ProtocolRole[],
-  nodes: readonly string[],
-  crashed: readonly string[],
-  isMinimal = false,
-): string[] {
-  const node = crashed.find((name) => {
-    const { failures, durable } = roleOf(roles, nodes, name);
-    return failures === 'crash-recovery' && durable.length === 0;
-  });
-  if (node === undefined) return [];
-  const cause = isMinimal ? `These steps fail only because ${node} crashes` : `In this run, ${node} crashes`;
-  return [
-    `${cause}. By default, any node may crash, and restarts with only its "durable" fields, of which ${node} has none. List the fields that it must keep, or declare failures: 'none' (no node crashes) or failures: 'crash-stop' (a crashed node stays down).`,
-  ];
 }
 
 /**

@@ -62,6 +62,12 @@ const arrival = (last: number) => [
   eventually('all arrive', ({ n2 }: NodeSnapshots) => n2?.context.count >= last),
 ];
 
+const listAdvice = (lines: readonly string[]) =>
+  lines
+    .join(' ')
+    .replaceAll(/\s+/g, ' ')
+    .match(/(?<=set network: \{ ).*?(?= \})/g);
+
 describe('a shrunk run', () => {
   it('has only the two requests of a stale read, and repeats', async () => {
     const naive = await loadProtocol('examples/protocols/naive/lin-kv.ts');
@@ -80,6 +86,17 @@ describe('a shrunk run', () => {
       expect.stringContaining('{number: 1}'),
       expect.stringContaining('{number: 1} (duplicate'),
     ]);
+    expect(listAdvice(lines)).toEqual(['duplicating: false']);
+  });
+
+  it('names the option that rules out its reordering', () => {
+    const note = assign(({ context, event }) => ({
+      last: event.number,
+      isLate: event.number < context.last,
+    }));
+    const properties = [always('none is late', ({ n2 }: NodeSnapshots) => !n2?.context.isLate)];
+    const { lines, seed } = shrink(defineCounting(20, { properties }, note as never), 'reorder');
+    expect(listAdvice(lines), seed).toEqual(['ordered: true']);
   });
 
   it('of a hang loses one message, and ends with the timers', () => {
@@ -89,6 +106,7 @@ describe('a shrunk run', () => {
       seed,
     ).toHaveLength(1);
     expect(lines).toContain('      n2  running count=9  no timer runs');
+    expect(listAdvice(lines)).toEqual(['lossy: false']);
   });
 
   it('stays within "assuming"', () => {

@@ -2,6 +2,7 @@ import type { JsonEvent } from '../../../../machines/operations.ts';
 import { withoutConsole } from '../../../core/host/virtual-globals.ts';
 import { CHECK_STEP_MS, type TraceSink } from '../../../core/trace/format.ts';
 import { Tracer } from '../../../core/trace/tracer.ts';
+import type { NetworkFault } from '../../steps/faults.ts';
 import { describeBody } from '../../steps/values.ts';
 import { hasSameHash } from '../digest.ts';
 import { isConsumed, listCalls } from './clients.ts';
@@ -15,8 +16,13 @@ import type { RunViolation } from './workload-checker.ts';
 /** A path with the first state, and the state after each transition. */
 export type PathWithWorlds = SearchPath & { readonly worlds: readonly ProtocolWorld[] };
 
-/** `miss` is the run without faults that follows, for a liveness property and for final reads. */
-export type Counterexample = RunViolation & { readonly run: PathWithWorlds; readonly miss: Miss | null };
+export type Counterexample = RunViolation & {
+  readonly run: PathWithWorlds;
+  /** The run without faults that follows, for a liveness property and for final reads. */
+  readonly miss: Miss | null;
+  /** The faults of the network without which the run would not fail. */
+  readonly needs?: readonly NetworkFault[];
+};
 
 /** A step of a counterexample, as JSON. */
 export type ProtocolStep = {
@@ -96,6 +102,13 @@ export function matches(model: ProtocolModel, transition: LocalTransition, step:
   return hasSameHash(toStep(model, toTakenStep(transition)), step);
 }
 
+/** The transitions of one actor in a state. */
+export function listPossible(model: ProtocolModel, world: ProtocolWorld, actor: string): LocalTransition[] {
+  const inbox = [...world.duplicable].filter(({ dest }) => dest === actor);
+  const local = world.locals[model.indexOf(actor)];
+  return local === undefined ? [] : model.listTransitions(local, inbox);
+}
+
 /** Takes those of the steps that are possible when their turn comes, until a chart fails or the run leaves the constraint. */
 function follow(model: ProtocolModel, beginning: Beginning, steps: readonly ProtocolStep[]): PathWithWorlds {
   const transitions: LocalTransition[] = [];
@@ -104,10 +117,7 @@ function follow(model: ProtocolModel, beginning: Beginning, steps: readonly Prot
   for (const step of steps) {
     const world = worlds.at(-1)!;
     if (model.limits.constraint?.holdsIn(world.locals) === false) break;
-    const inbox = [...world.duplicable].filter(({ dest }) => dest === step.actor);
-    const local = world.locals[model.indexOf(step.actor)];
-    const possible = local === undefined ? [] : model.listTransitions(local, inbox);
-    const transition = possible.find((one) => matches(model, one, step));
+    const transition = listPossible(model, world, step.actor).find((one) => matches(model, one, step));
     const next = transition && model.apply(world, transition);
     if (!next) continue;
     transitions.push(transition);

@@ -13,6 +13,7 @@ import {
   mayStartFaultFreeRun,
 } from './fault-free-run.ts';
 import type { ExplorationLimits, Local, ProtocolModel, ProtocolWorld } from './model.ts';
+import { listNeededFaults } from './needed-faults.ts';
 import type { InternedMessage } from './processes.ts';
 import { ProgressChecker } from './progress-checker.ts';
 import { CutOff } from './reactions.ts';
@@ -300,7 +301,9 @@ export class Exploration {
   #explainViolation(path: SearchPath): Counterexample {
     this.#budget.isEnforced = false;
     const run = shrink(this.model, path, (one) => this.findSafetyFailure(one) !== null);
-    return { ...this.findSafetyFailure(run)!, run, miss: null };
+    const failure = this.findSafetyFailure(run)!;
+    const fails = (other: PathWithWorlds) => this.findSafetyFailure(other)?.property === failure.property;
+    return { ...failure, run, miss: null, needs: listNeededFaults(this.model, run, fails, false) };
   }
 
   findSafetyFailure({ beginning, transitions, worlds }: PathWithWorlds): RunViolation | null {
@@ -371,7 +374,9 @@ export class Exploration {
     const run = shrink(this.model, path, (one) => findMiss(one) !== null);
     const dropped = findDroppedCopy(this.model, run);
     if (dropped !== null) throw new TooManyCopies(dropped);
-    return { ...findMiss(run)!, run };
+    const missed = findMiss(run)!;
+    const fails = (other: PathWithWorlds) => findMiss(other)?.property === missed.property;
+    return { ...missed, run, needs: listNeededFaults(this.model, run, fails, true) };
   }
 
   #createSearch(isDecoupled: boolean): ProtocolSearch {

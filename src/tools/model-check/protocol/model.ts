@@ -223,12 +223,12 @@ export class ProtocolModel {
 
   /** Whether the network may lose this message. */
   mayLose(message: InternedMessage): boolean {
-    return this.isLossy && this.#isBetweenCharts(message);
+    return this.isLossy && this.isBetweenCharts(message);
   }
 
   /** Whether this message never overtakes an earlier one on its link. */
   isOrdered(message: InternedMessage): boolean {
-    return this.#protocol.network.ordered && this.#isBetweenCharts(message);
+    return this.#protocol.network.ordered && this.isBetweenCharts(message);
   }
 
   *listBeginnings(): Generator<Beginning> {
@@ -360,7 +360,7 @@ export class ProtocolModel {
     if (clock === null || queue === null) return null;
     const orphans = [
       ...local.orphans.filter(({ src }) => src !== crashed),
-      ...local.queue.filter((one) => one.src === crashed && this.#isBetweenCharts(one)),
+      ...local.queue.filter((one) => one.src === crashed && this.isBetweenCharts(one)),
     ];
     return this.#intern({ ...local, clock, orphans, queue });
   }
@@ -472,7 +472,7 @@ export class ProtocolModel {
   }
 
   #loseInNetwork(local: Local, message: InternedMessage): LocalTransition[] {
-    const isCounted = Boolean(this.limits.losses) && !this.isLossy && this.#isBetweenCharts(message);
+    const isCounted = Boolean(this.limits.losses) && !this.isLossy && this.isBetweenCharts(message);
     // Without an order, an orphan can be lost at no cost.
     const isFree = !this.isOrdered(message) && local.orphans.includes(message);
     return isCounted && !isFree ? this.#lose(local, message, 'network') : [];
@@ -578,13 +578,13 @@ export class ProtocolModel {
   }
 
   /** Whether both ends are nodes or client charts. The assumptions about the network apply only to such messages. */
-  #isBetweenCharts({ src, dest }: InternedMessage): boolean {
+  isBetweenCharts({ src, dest }: InternedMessage): boolean {
     const runsChart = (process: number) => process !== this.#nodes.length && process < this.#failures.length;
     return runsChart(this.indexOf(src)) && runsChart(this.indexOf(dest));
   }
 
   #isDuplicable(message: InternedMessage): boolean {
-    return this.#protocol.network.duplicating && this.#isBetweenCharts(message);
+    return this.#protocol.network.duplicating && this.isBetweenCharts(message);
   }
 
   #intern({ state, zone, clock, timeoutsLeft, isDown, queue, orphans }: LocalFields): Local {

@@ -4,6 +4,7 @@ import { listDroppedActions } from '../../../core/maelstrom/protocol/dropped-act
 import { isClient } from '../../../core/maelstrom/protocol/node-actor.ts';
 import { durationText } from '../../../core/runtime/introspection/labels.ts';
 import { counted } from '../../../core/util/format.ts';
+import { describeFaults } from '../../steps/faults.ts';
 import {
   FAULTS_END,
   fitSentence,
@@ -14,7 +15,6 @@ import {
 } from '../../steps/print.ts';
 import {
   createStep,
-  describeAmnesia,
   describeInFlight,
   describeMessage,
   describeNode,
@@ -25,7 +25,6 @@ import {
   type Step,
 } from '../../steps/record.ts';
 import { describeBody } from '../../steps/values.ts';
-import { RECOVERY_RULE } from '../../workloads/progress.ts';
 import { MAX_DRAWS } from './choices.ts';
 import {
   type Counterexample,
@@ -51,8 +50,6 @@ import {
 /** A line above so many steps of a run. */
 export type Heading = { readonly text: string; readonly steps: number };
 
-const LOSS_HINT =
-  'This run loses a message, and no timer sends it again. If the protocol leaves retries to the links, set network: { lossy: false }.';
 /** More lost messages than this are listed without their fields. */
 const MAX_LOSSES = 3;
 /** The number of steps to show before and after the arrival of a request that gets no reply. */
@@ -64,7 +61,7 @@ export function formatRun(
   found: Counterexample,
   stages: readonly Heading[] = [],
 ): string {
-  const { property, run, miss, explanation } = found;
+  const { run, miss, explanation, needs = [] } = found;
   const { history } = listTakenSteps(found);
   const { duplicates, undelivered } = tallyMessages(model, run);
   const starts = history.length - run.transitions.length;
@@ -83,10 +80,6 @@ export function formatRun(
         : [],
     ),
   );
-  const lacksRetry =
-    unhandled.size === 0 &&
-    property === RECOVERY_RULE &&
-    [...model.reactions.states.values()].every(({ timerEvents }) => timerEvents.size === 0);
   const hasIgnored = reactions.some(
     (one) => one.input.type === 'message' && one.input.src === miss?.waitingClient && isIgnored(one),
   );
@@ -99,8 +92,9 @@ export function formatRun(
     ...unhandled,
     ...listMissingReenters(reactions.map((one) => ({ ...one, after: one.after.snapshots }))),
     ...listDroppedActions(() => recordTrace(model, found, null, () => true)).map(fitSentence),
-    ...describeAmnesia(protocol.roles, nodes, crashed, stages.length === 0).map(fitSentence),
-    lacksRetry && undelivered.some((one) => model.mayLose(one)) ? LOSS_HINT : '',
+    ...describeFaults(protocol, nodes, { network: needs, crashed, areNeeded: stages.length === 0 }).map(
+      fitSentence,
+    ),
   ];
   return [
     formatSteps(rows).join('\n') || 'This happens at the start.',
