@@ -168,24 +168,29 @@ function withNonce<Body extends object>(
 }
 
 /**
- * Whether this candidate has enough votes or pre-votes, which is normally a majority. A node that has started with an
- * empty disk needs the pre-votes of all voters, because only that shows that every log is empty and the cluster is new.
- * `mayFoundCluster` settles for a majority after a timeout.
+ * Whether this candidate has enough votes or pre-votes, which is normally a majority. A cluster's first election needs
+ * all voters, because only that shows that every log is empty and the cluster is new. If the setting `bootstrap` is
+ * `majority`, that applies only to the pre-vote, and `mayFoundCluster` ends the wait after a timeout.
  */
 export function hasMajority(context: RaftContext): boolean {
   const hasNodeGranted = (node: string) => hasGranted(context, node);
-  const { membership } = context;
-  return isRecovering(context)
+  const { membership, log, settings } = context;
+  return isRecovering(context) || (lastIndex(log) === 0 && settings.bootstrap !== 'majority')
     ? allVoters(membership).every(hasNodeGranted)
     : isQuorum(membership, hasNodeGranted);
 }
 
 /**
- * Whether the first election of a cluster may go ahead although some voters have not responded. It may if a majority
- * has granted its pre-vote, and this node is still in term 0, so that no response has revealed an earlier election.
+ * Whether the first election of a cluster may go ahead although some voters have not responded. It may if the setting
+ * `bootstrap` allows it, a majority has granted its pre-vote, and no response has revealed an earlier election.
  */
 export function mayFoundCluster(context: RaftContext): boolean {
-  return context.term === 0 && isQuorum(context.membership, (node) => hasGranted(context, node));
+  const { settings, term, membership } = context;
+  return (
+    settings.bootstrap === 'majority' &&
+    term === 0 &&
+    isQuorum(membership, (node) => hasGranted(context, node))
+  );
 }
 
 function hasGranted({ votes }: RaftContext, node: string): boolean {
@@ -217,10 +222,12 @@ export function hasWholeLog(context: RaftContext): boolean {
 
 /**
  * Whether this node may vote: once in each term, for a candidate whose log is up to date, and not if the term has a
- * leader.
+ * leader. In a first election that needs all voters, a recovering node votes only if the request ends its recovery.
+ * Otherwise restarts during that election could leave a new cluster without a majority.
  */
 export function mayVoteFor(context: RaftContext, event: EventOf<RaftEvent, 'vote.request'>): boolean {
-  const { votedFor, leader } = context;
+  const { votedFor, leader, settings } = context;
+  if (settings.bootstrap === 'all' && isRecovering(context) && !isReadmitted(context, event)) return false;
   const isVoteAvailable = votedFor === event.from || (votedFor === null && leader === null);
   return isVoteAvailable && isCandidateUpToDate(context, event);
 }

@@ -46,8 +46,9 @@ export type Entry = {
   /** The node that received the request from its client; null for an entry that the leader has created itself. */
   readonly origin: Origin | null;
   /**
-   * The number of the request at its origin, from 1. An entry without an origin has 0, except that the very first entry
-   * of a log has a random number, which identifies the cluster.
+   * The number of the request at its origin, from 1. The no-op with which a leader begins its term has the leader's
+   * incarnation, which is random. That of the very first entry identifies the cluster. For other entries
+   * without an origin, see `leaderMark`.
    */
   readonly number: number;
   /** The approximate size of the entry in a message, in bytes. */
@@ -69,6 +70,8 @@ export type AppendRequest = Header &
     readonly type: 'append.request';
     readonly prevIndex: number;
     readonly prevTerm: number;
+    /** In a probe, the id of the entry at `prevIndex`, unless it is compacted. See `divergence.ts`. */
+    readonly prevId?: number;
     readonly entries: readonly Entry[];
     readonly commitIndex: number;
     /** The ReadIndex round for which the leader needs a majority, and which the response echoes; 0 for none. */
@@ -156,6 +159,8 @@ export type CampaignRequest = Header & { readonly type: 'campaign.request' };
 export type SnapshotRequest = Header & {
   readonly type: 'snapshot.request';
   readonly checkpoint: Checkpoint;
+  /** The index of the first entry of the leader's term, which the snapshot may cover. See `divergence.ts`. */
+  readonly termStart?: number;
   /** The last key of the previous chunk; null for the first chunk. */
   readonly after: string | null;
   /** The items that follow `after`, in ascending order of their keys' code units. */

@@ -38,10 +38,11 @@ export function isRecovering({ snapshots }: Pick<RaftContext, 'snapshots'>): boo
 /**
  * Whether this node may vote or campaign. A recovering node may not, except in the first election of a cluster, in
  * which its log and the candidate's are both empty. If it has received part of a snapshot, the cluster cannot be new,
- * and the exception does not apply.
+ * and the exception does not apply. Nor does it if the setting `bootstrap` is `never`.
  */
 export function mayParticipate(context: RaftContext, candidateLastIndex: number): boolean {
   if (!isRecovering(context)) return true;
+  if (context.settings.bootstrap === 'never') return false;
   return candidateLastIndex === 0 && lastIndex(context.log) === 0 && context.snapshots.incoming === null;
 }
 

@@ -49,8 +49,7 @@ type ProgressRecord = { [node: string]: Progress };
  */
 export function becomeLeader(context: RaftContext): ContextPatch {
   const { log, settings, peers, term } = context;
-  const number = lastIndex(log) === 0 ? settings.incarnation : 0;
-  const noOp: Entry = { term, op: null, origin: null, number, bytes: 64 };
+  const noOp: Entry = { term, op: null, origin: null, number: settings.incarnation, bytes: 64 };
   const progress = Object.fromEntries(peers.map((peer) => [peer, createProgress(log)]));
   return {
     leader: settings.id,

@@ -4,6 +4,12 @@ export type RaftSettings = {
   readonly id: string;
   /** The number that identifies this run of the node, and differs after each restart; 0 if unknown. */
   readonly incarnation: number;
+  /**
+   * Who must agree before a node with an empty log starts a new cluster. With `all`, every initial voter must be running
+   * and empty, so that a majority which has lost its disks starts no second cluster. `majority` is for nodes that have no
+   * earlier data to lose. With `never`, a node that starts empty only follows an existing cluster.
+   */
+  readonly bootstrap: 'all' | 'majority' | 'never';
   /** A node starts an election if it has not heard from a leader for a random time between this and twice this. */
   readonly electionTimeoutMs: number;
   /** How often a leader sends heartbeats. Well below the election timeout. */
@@ -52,6 +58,7 @@ export type RaftSettings = {
  * within 0.4 to 0.8 s. Messages stay far below the longest line that a node accepts.
  */
 export const DEFAULT_LIMITS = {
+  bootstrap: 'majority',
   electionTimeoutMs: 400,
   heartbeatMs: 80,
   batchDelayMs: 8,

@@ -6,7 +6,7 @@ import type { AdminTransport } from '../core/replica/membership-changes.ts';
 import type { NodeStorage } from '../core/replica/open-disk.ts';
 import type { OpenedDisk } from '../core/replica/replica.ts';
 import { reserveBytesOf } from '../core/storage/files/disk-space.ts';
-import { UsageError } from '../core/util/usage.ts';
+import { inWords, UsageError } from '../core/util/usage.ts';
 import type { ClusterFormat } from '../core/wire/format.ts';
 import type { Notice } from '../core/wire/notice.ts';
 import type { HttpServer } from './app.ts';
@@ -245,17 +245,21 @@ function joinInBackground(
   );
 }
 
-/** Logs why a node with an empty log is waiting. Logs nothing if the node will bootstrap a cluster by itself. */
+/** Logs why a node with an empty log is waiting. Logs nothing if it bootstraps a cluster alone. */
 function explainWaiting({ id, isManualInit }: ServeOptions, voters: readonly string[], log: Logger): void {
   if (voters.length === 0) {
     log.warn(
       `${id} belongs to an existing cluster and is waiting for data from its leader. ` +
-        'For a new cluster, stop all nodes and delete their directories',
+        'For a new cluster, stop all nodes and move their directories away',
     );
   } else if (isManualInit) {
     log.warn(
       `${id} has no data and is waiting for the leader of its cluster. For a new cluster, start all initial members, and run: ` +
         'npx actorum admin init --via URL',
+    );
+  } else if (voters.length > 1) {
+    log.info(
+      `${id} has no data. A new cluster starts when ${inWords(voters, 'and')} are all running, and all empty`,
     );
   }
 }

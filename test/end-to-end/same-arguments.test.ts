@@ -40,14 +40,29 @@ describe.each([
     expect((await talk(args, 'n1', 0, write)).log).toBe('');
     const restarted = await talk(args, 'n1', 40, read);
     expect(restarted.reply).toMatchObject(written);
-    expect(restarted.log).toContain(`continues with the earlier data in ${join(root, 'n1')}`);
+    expect(restarted.log).toBe('');
     const next = await talk(args, 'n1', 0);
     expect(next.init).toMatchObject({
       code: 12,
       text: expect.stringContaining('has data from an earlier test'),
     });
-    expect((await talk(args, 'n1', undefined, read)).reply).toMatchObject(written);
+    const unknown = await talk(args, 'n1', undefined, read);
+    expect(unknown.reply).toMatchObject(written);
+    expect(unknown.log).toContain(`continues with the earlier data in ${join(root, 'n1')}`);
   });
+});
+
+it.each([
+  [0, 'write_ok', /^$/],
+  [40, 'error', /n1 was restarted.*needs --data-dir/],
+])('without a directory, a write after an init with the id %i gets %s', async (id, type, log) => {
+  const node = startPipedNode([]);
+  const body = { type: 'init', msg_id: 1, node_id: 'n1', node_ids: ['n1'] };
+  node.sendLines(JSON.stringify({ id, src: 'c1', dest: 'n1', body }));
+  node.send({ type: 'write', key: 1, value: 7, msg_id: 2 });
+  expect((await node.reply(2)).body.type).toBe(type);
+  await node.end();
+  expect(node.log).toMatch(log);
 });
 
 it('any name of a node becomes one directory under that path', async () => {

@@ -201,7 +201,7 @@ it('a slow backup ends with its reason before it costs the node its writes', asy
 it('a stalled snapshot gives way to a deletion, but not to each one', async ({ skip }) => {
   const cluster = await EmbeddedCluster.plan(['n1', 'n2', 'n3']);
   const root = mountSmallDisk(cluster, 'n1', 48) ?? skip('this user may not mount a file system');
-  cluster.settings = { trailingEntries: 50, retainedBytes: 0, backlogShare: 0 };
+  cluster.settings = { bootstrap: 'majority', trailingEntries: 50, retainedBytes: 0, backlogShare: 0 };
   const start = (id: string) => cluster.run(id, '--election-timeout-ms', '2500');
   const succeed = (method: string, path: string, body?: string) =>
     expect.poll(() => ask(cluster.url('n1'), method, path, body), PATIENCE).toMatchObject({ status: 200 });

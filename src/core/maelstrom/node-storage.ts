@@ -50,7 +50,7 @@ function openAfterInit(template: string, kind: DataKind, log: Logger): Maelstrom
     } catch (error) {
       return opened({ refusal: `${path}: ${messageOf(error)}` });
     }
-    if (storage.identity !== null && !isFirstStart)
+    if (storage.identity !== null && isFirstStart === undefined)
       log.warn(
         `${nodeId} continues with the earlier data in ${path}; if this is a new test, ${NEW_DIRECTORY_ADVICE}`,
       );

@@ -2,6 +2,7 @@ import type { Observable } from 'rxjs';
 import { invariant } from '../../../machines/assert.ts';
 import type { MaelstromEffect, MaelstromEvent } from '../../../machines/maelstrom/events.ts';
 import { maelstromIoMachine } from '../../../machines/maelstrom/maelstrom-io.machine.ts';
+import type { RaftSettings } from '../../../machines/raft/settings.ts';
 import type { ConflictStoreReplica } from '../replica/gossip/conflict-store-replica.ts';
 import type { RaftReplica } from '../replica/raft/raft-replica.ts';
 import type { CheckableStateMachine } from '../replica/raft/state-machine.ts';
@@ -55,6 +56,8 @@ export class Node {
   readonly #ioActor: ChartActor<typeof maelstromIoMachine>;
   #core: NodeCore | null = null;
   #storage: OpenedDisk | null = null;
+  /** Whether the latest `init` began a test or restarted the node; undefined if it did not show that. */
+  #isFirstStart: boolean | undefined;
   /** The events that have arrived while the node opens its storage; null at all other times. */
   #deferredEvents: MaelstromEvent[] | null = null;
 
@@ -114,7 +117,9 @@ export class Node {
     this.#deferredEvents = deferredEvents;
     // Maelstrom numbers all messages of a test, which begins with one `init` and one reply for each node. An `init`
     // with a higher id therefore comes from a restart within the test.
-    const isFirstStart = envelopeId !== undefined && envelopeId < 2 * nodeIds.length;
+    // A node that joins starts late, so its id shows nothing.
+    const isLate = envelopeId === undefined ? undefined : envelopeId >= 2 * nodeIds.length;
+    this.#isFirstStart = isLate === undefined || (isLate && this.#options.joins) ? undefined : !isLate;
     const opened: Parameters<NodeOptions['open']>[2] = (result) => {
       this.#deferredEvents = null;
       if ('disk' in result) {
@@ -134,7 +139,7 @@ export class Node {
       for (const deferredEvent of deferredEvents) this.receive(deferredEvent);
       this.endTurn();
     };
-    this.#options.open(nodeId, nodeIds, opened, isFirstStart);
+    this.#options.open(nodeId, nodeIds, opened, this.#isFirstStart);
   }
 
   /** Ends the turn: sends everything that the events since the last turn have caused. */
@@ -156,12 +161,13 @@ export class Node {
 
   #startCore(nodeId: string, nodeIds: readonly string[]): void {
     invariant(this.#storage !== null, 'a node opens its storage before it starts');
+    const bootstrap = chooseBootstrap(this.#isFirstStart, this.#storage.isDurable);
     const core = this.#options.createCore(
       nodeId,
       nodeIds,
       this.#storage,
       this.#ports,
-      this.#options,
+      { ...this.#options, settings: { bootstrap, ...this.#options.settings } },
       this.#streams,
     );
     this.#core = core;
@@ -181,4 +187,10 @@ export class Node {
     if (this.replica === null) onDrained();
     else this.replica.drain(onDrained);
   }
+}
+
+/** A node without a directory loses its data at each restart. A directory, if it is empty, may be a lost one. */
+function chooseBootstrap(isFirstStart: boolean | undefined, isDurable: boolean): RaftSettings['bootstrap'] {
+  if (isDurable) return isFirstStart === true ? 'majority' : 'all';
+  return isFirstStart === false ? 'never' : 'majority';
 }

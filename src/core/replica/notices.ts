@@ -57,7 +57,7 @@ export function foreignMessageNotice(from: string, cluster = ''): Notice {
   const text =
     `ignored a message from ${JSON.stringify(from)}, which belongs to another cluster; ` +
     'route messages only between nodes of one cluster. If that cluster has replaced this one, or the other way round, ' +
-    'start the old node with an empty data directory and --join';
+    'move the directory of the old node away, and start it with --join. Keep that directory: the new cluster lacks its writes';
   return { kind: 'foreign message', text, stranger: { from, cluster } };
 }
 

@@ -157,6 +157,7 @@ export type NodeOptions = Omit<ReplicaOptions, 'incarnation' | 'restored'> & {
    * - a disk failure.
    *
    * `isFirstStart` is true if that message is known to begin a test, so that any stored data is from an earlier one.
+   * It is false if the message is known to restart the node within a test.
    */
   readonly open: (
     nodeId: string,

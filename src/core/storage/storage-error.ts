@@ -35,7 +35,7 @@ export function isStorageError(error: unknown): error is StorageError {
 
 /** What to do when acknowledged data is lost. */
 export const RESTORE_ADVICE =
-  'if the rest of the cluster is running, empty the directory and start the node again to copy the data from its peers';
+  'if the rest of the cluster is running, move the directory away and start the node again to copy the data from its peers';
 
 /** @param fault names the record and the corruption, such as "log record 17 is corrupt" */
 export function createCorruptionError(fault: string): StorageError {
@@ -46,11 +46,13 @@ export function createCorruptionError(fault: string): StorageError {
   );
 }
 
-/** Creates the error for a node whose scrub at this log index has produced a different hash from the majority's. */
+/** Creates the error for a node whose log contradicts its leader's at this index, or whose scrub there was outvoted. */
 export function createDivergenceError(index: number): StorageError {
   return new StorageError(
     'corrupt',
     `the data of this node differs from that of the majority at index ${index}`,
-    RESTORE_ADVICE,
+    'do not delete its directory: if another node was restored from an old copy, it may be the only one with some acknowledged writes. ' +
+      'To get them back, run "npx actorum admin recover" on this directory alone. To return the node to its cluster without them, ' +
+      'move the directory away and start the node again, while the other members form a majority',
   );
 }

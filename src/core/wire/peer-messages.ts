@@ -30,6 +30,7 @@ const LOG_SHAPES = toShapes<Context>({
     term: isCount,
     prevIndex: isCount,
     prevTerm: isCount,
+    prevId: isOptionalCount,
     entries: listOf(
       (entry, { body, shapes }) => isEntry(entry, shapes) && entry.term <= (body.term as number),
     ),
@@ -60,6 +61,7 @@ const LOG_SHAPES = toShapes<Context>({
   'vote.response': { term: isCount, granted: isFlag, nonce: isOptionalCount },
   'campaign.request': { term: isCount },
   'snapshot.request': {
+    termStart: isOptionalCount,
     term: isCount,
     checkpoint: isCheckpoint,
     after: isKey,

@@ -39,6 +39,8 @@ type Survivor = {
   readonly last: number;
   readonly lastTerm: number;
   readonly members: Membership;
+  /** Whether the node has stopped because its data differs from its cluster's. */
+  readonly hasDiverged: boolean;
 };
 
 const FLAG = '--accept-data-loss';
@@ -54,6 +56,7 @@ export async function recoverCluster({ directories, acceptsLoss }: RecoverOption
   const longest = survivors.reduce((one, other) => (isLonger(other, one) ? other : one));
   const best = { ...longest, members: findLatestMembers(survivors, longest) };
   refuseMixture(survivors);
+  refuseTwoHistories(survivors);
   refuseMajority(survivors, best);
   if (best.last === 0)
     throw new UsageError(`${best.directory}: its log is empty`, 'add the directories of other nodes');
@@ -91,6 +94,7 @@ async function survivorIn(directory: string): Promise<Survivor> {
     last,
     lastTerm: terms.at(-1)?.term ?? base.term,
     members: members ?? membershipOf(identity.cluster),
+    hasDiverged: typeof superblock.counters.divergedAt === 'number',
   };
 }
 
@@ -120,12 +124,23 @@ function refuseMixture(survivors: readonly Survivor[]): void {
   );
 }
 
+function refuseTwoHistories(survivors: readonly Survivor[]): void {
+  const diverged = survivors.find(({ hasDiverged }) => hasDiverged);
+  if (diverged === undefined || survivors.length === 1) return;
+  throw new UsageError(
+    `the data in ${diverged.directory} differs from that of its cluster, so its log cannot be compared with others`,
+    'pass it alone to continue from its data, or leave it out. Keep all directories: each may have writes that the others lack',
+  );
+}
+
 function refuseMajority(survivors: readonly Survivor[], { members, last }: Survivor): void {
-  const whole = survivors.filter(({ superblock }) => !superblock.recovering).map(({ name }) => name);
+  const whole = survivors
+    .filter(({ superblock, hasDiverged }) => !superblock.recovering && !hasDiverged)
+    .map(({ name }) => name);
   if (last === 0 || !isQuorum(members, (node) => whole.includes(node))) return;
   throw new UsageError(
     `${inWords(whole, 'and')} ${whole.length === 1 ? 'is' : 'are'} a majority of the voters ${votersOf(members).join(', ')}`,
-    'start these nodes; the others can start with empty directories, and no write is lost',
+    'start these nodes; the others get the data from them. Delete no directory if one of these is an old copy',
   );
 }
 
@@ -152,7 +167,7 @@ What may appear: writes in the log of ${best.name} that were never acknowledged.
 }
 
 /** Appends a membership with only this node to its log, in a new term and a new cluster. */
-async function makeOnlyVoter({ directory, name, superblock }: Survivor): Promise<void> {
+async function makeOnlyVoter({ directory, name, superblock, hasDiverged }: Survivor): Promise<void> {
   try {
     const workload = (superblock.counters.workload ?? 'lin-kv') as Workload;
     const storage = await directoryStorage(directory, workload, () => {});
@@ -171,6 +186,7 @@ async function makeOnlyVoter({ directory, name, superblock }: Survivor): Promise
         log: { from: superblock.last + 1, entries },
         cluster: withRandomPart(hashMembers(superblock.identity.cluster), 1 + freshSeed()),
       });
+      if (hasDiverged) disk.write({ type: 'store', changes: [], counters: { divergedAt: null } });
       const failure = await new Promise<{ readonly text: string } | null>((done) => disk.sync(done));
       if (failure !== null) throw new Error(failure.text);
     } finally {
@@ -199,7 +215,7 @@ function nextSteps({ name, directory }: Survivor): string {
   return `
 ${name} is now the only member of a new cluster. Next:
   1. Start ${name} as before, with --data-dir ${directory}
-  2. Delete the data directories of all other nodes. The new cluster ignores nodes that still use them.
+  2. Move the data directories of all other nodes away. The new cluster ignores nodes that still use them.
   3. Start the other nodes. actorum serve: replace --cluster by --join URL.
      actorum node: use --join, and add them with a change_members request (docs/membership.md)
 `;

@@ -24,7 +24,7 @@ export type PeerState = {
 
 /** Ends the reason with which a node refuses one that has another cluster id. */
 export const FOREIGN =
-  'belongs to another cluster: correct its addresses, or, if one cluster has replaced the other, start the old nodes with empty data directories';
+  'belongs to another cluster: correct its addresses, or, if one cluster has replaced the other, move the directories of the old nodes away and start them again. Keep those directories: the new cluster lacks their writes';
 
 /** Whether a node of another cluster responds at this peer's address. */
 export function isForeign({ refusal }: PeerState): boolean {

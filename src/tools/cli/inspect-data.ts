@@ -6,7 +6,7 @@ import { LmdbEngine } from '../../core/storage/files/lmdb-engine.ts';
 import { type Inspection, inspect } from '../../core/storage/inspection.ts';
 import { MemoryEngine } from '../../core/storage/memory-engine.ts';
 import { ChecksumCodec } from '../../core/storage/records.ts';
-import { RESTORE_ADVICE, StorageError } from '../../core/storage/storage-error.ts';
+import { createDivergenceError, RESTORE_ADVICE, StorageError } from '../../core/storage/storage-error.ts';
 import type { Superblock } from '../../core/storage/superblock.ts';
 import { UsageError } from '../../core/util/usage.ts';
 import { command, parse } from './command.ts';
@@ -101,6 +101,8 @@ function textOf(directory: string, inspection: Inspection): string {
       'repairable',
       `${one} is corrupt; its other copy is intact, and the node repairs it at its next start`,
     );
+  const divergedAt = superblock?.counters.divergedAt;
+  if (typeof divergedAt === 'number') line('DIVERGED', createDivergenceError(divergedAt).message);
   for (const one of corruption) line('CORRUPT', one);
   if (corruption.length === 0) line('verdict', 'intact: every record passed its checksum');
   else

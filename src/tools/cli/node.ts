@@ -325,6 +325,8 @@ async function serve(
         settings: options.settings,
         store: { ...options.store, incarnationId: randomId() },
         open(nodeId, nodeIds, opened, isFirstStart) {
+          if (isFirstStart === false && options.dataDir === undefined)
+            log.warn(describeForgetfulRestart(nodeId));
           const onResult: typeof opened = (result) => {
             // Test harnesses show the stderr of a node, but rarely its reply to `init`.
             if ('refusal' in result) log.error(`--data-dir ${options.dataDir}: ${result.refusal}`);
@@ -382,6 +384,10 @@ async function serve(
       node.endTurn();
     }
   });
+}
+
+function describeForgetfulRestart(nodeId: string): string {
+  return `${nodeId} was restarted, and has lost its state, which was only in memory. A node that is killed needs --data-dir, as in --data-dir "$(mktemp -d)/{node}"`;
 }
 
 /** Warns once for each type of request. Its client would otherwise only see a timeout. */

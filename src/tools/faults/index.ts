@@ -1,6 +1,7 @@
 import { badLink } from './bad-link.ts';
 import { bitFlip } from './bit-flip.ts';
 import { clockSkew } from './clock-skew.ts';
+import { DATA_LOSS_FAULTS } from './data-loss.ts';
 import { deploy } from './deploy.ts';
 import { diskFull } from './disk-full.ts';
 import { executorDies, executorHangs } from './executor.ts';
@@ -58,4 +59,9 @@ export const FAULTS: readonly Fault[] = [
   killMinority,
 ];
 
-export const ALL_FAULTS: readonly Fault[] = [...FAULTS, ...LOAD_FAULTS, ...TRIGGERED_FAULTS];
+export const ALL_FAULTS: readonly Fault[] = [
+  ...FAULTS,
+  ...LOAD_FAULTS,
+  ...DATA_LOSS_FAULTS,
+  ...TRIGGERED_FAULTS,
+];

@@ -2,6 +2,7 @@ import type { RoleMembers } from '../../core/maelstrom/protocol/roles.ts';
 import type { Tracer } from '../../core/trace/tracer.ts';
 import { Prng } from '../../core/util/prng.ts';
 import type { Circumstances } from '../histories/index.ts';
+import { DATA_LOSS_FAULTS, losesData } from './data-loss.ts';
 import type {
   DirectedLink,
   Fault,
@@ -108,7 +109,12 @@ export class FaultScheduler {
   begin(injections: readonly Injection[]): void {
     const { prng, load } = this.#options;
     const byTurns = injections.filter(({ perSecond }) => perSecond === null);
-    for (const fault of injections.some(isLoadFault) ? [...FAULTS, ...LOAD_FAULTS] : FAULTS) {
+    const faults = [
+      ...FAULTS,
+      ...(injections.some(isLoadFault) ? LOAD_FAULTS : []),
+      ...(injections.some(losesData) ? DATA_LOSS_FAULTS : []),
+    ];
+    for (const fault of faults) {
       const own = prng.fork();
       for (const injection of injections) {
         if (injection.fault !== fault.name) continue;

@@ -7,6 +7,7 @@ import { SERVICE_NAMES } from '../../core/trace/format.ts';
 import type { Tracer } from '../../core/trace/tracer.ts';
 import type { Prng } from '../../core/util/prng.ts';
 import { NodeFailures } from '../faults/assumptions.ts';
+import { losesData } from '../faults/data-loss.ts';
 import { lacksMessages } from '../faults/deploy.ts';
 import type { FaultyCluster, FaultyNode, MemberChange, WriteOutcome } from '../faults/fault.ts';
 import { someFault } from '../faults/grammar.ts';
@@ -26,6 +27,8 @@ export type ClusterWatcher = HostWatcher & {
   onCrash?(host: SimulatedHost): void;
   /** Called when a node stays down because its disk is corrupt. */
   onLoss?(host: SimulatedHost): void;
+  /** Called when a node stays down because its log contradicts a leader's. Without this callback, that fails the run. */
+  onDivergence?(host: SimulatedHost): void;
   /** @see FaultyCluster.mayMaintain */
   mayMaintain?(): boolean;
 };
@@ -172,6 +175,7 @@ export class SimulatedCluster {
       rywWaitMs,
       settings: { checkpointEntries, trailingEntries, backlogShare, ...(isSmall && SMALL_MESSAGES) },
       joins,
+      losesData: options.nemesis.some(losesData),
       wireProtocol: this.#options.wireProtocol,
       isUserProtocol: options.protocol !== undefined,
       createCore: this.#options.createCore,
@@ -248,17 +252,22 @@ export class SimulatedCluster {
     // The rest of the text is advice for an operator.
     const cause = text.split(/[:;]/, 1)[0];
     tracer?.fault({ fault: 'crash', nodes: [name], text: `${name} does not run: ${cause}` });
-    if (refused !== 'corrupt') return;
+    if (refused === 'diverged' && watcher.onDivergence) watcher.onDivergence(host);
+    else if (refused === 'diverged' || refused === 'corrupt') this.#checkLoss(host, refused, text);
+    else return;
+    if (!this.refused.includes(name)) this.refused.push(name);
+    watcher.onLoss?.(host);
+  }
+
+  #checkLoss({ name }: SimulatedHost, refused: StartRefusal['refused'], text: string): void {
     invariant(
-      this.memberships.corrupt.has(name),
+      refused === 'corrupt' && this.memberships.corrupt.has(name),
       'a disk that nothing has corrupted lets its node start',
       () => ({
         name,
         text,
       }),
     );
-    if (!this.refused.includes(name)) this.refused.push(name);
-    watcher.onLoss?.(host);
   }
 
   #forFaults(): Omit<FaultyCluster, 'prng' | 'draw'> {

@@ -11,9 +11,9 @@ import type { DiskCopy, WriteOutcome } from '../faults/fault.ts';
 
 /** What a node has restored at its start, or why it cannot start. */
 export type Opening = { readonly disk: Disk; readonly restored: Restored } | StartRefusal;
-/** Why a node cannot start: an error of the storage code, such as `corrupt`, or a failure of the drive. */
+/** Why a node cannot start: an error of the storage code, such as `corrupt`, a failure of the drive, or a diverged log. */
 export type StartRefusal = {
-  readonly refused: StorageError['kind'] | DiskFailure['kind'];
+  readonly refused: StorageError['kind'] | DiskFailure['kind'] | 'diverged';
   readonly text: string;
 };
 

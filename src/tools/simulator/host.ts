@@ -71,6 +71,11 @@ export type HostEnvironment = Pick<NodeOptions, 'raftStepper' | 'createCore'> & 
   readonly settings?: RaftInput['settings'];
   /** The node belongs to no cluster until it is added to one. */
   readonly joins?: boolean;
+  /**
+   * Faults may destroy acknowledged data. As in `actorum serve`, a node then never knows that its cluster is new, and it
+   * may get messages that a correct cluster never sends.
+   */
+  readonly losesData?: boolean;
   /** What a node of `actorum serve` accepts. Default: what a Maelstrom node accepts for the workload. */
   readonly wireProtocol?: Protocol | undefined;
   /** The node's messages are not ours, even if they have the same types and fields. */
@@ -259,10 +264,23 @@ export class SimulatedHost implements FaultyNode {
     if (this.node?.raftReplica?.hasDiscardedState) return this.#closeAfterDiscard(disk);
     if (failure.kind !== 'corrupt') return this.#world.onFailure?.();
     const incarnation = this.incarnation;
+    if (this.node?.raftReplica?.hasDiverged) return this.#closeAfterDivergence(disk, failure.text);
     // After the current event, so that the node can still reply to its clients.
     this.#world.schedule.after(0, () => {
       if (incarnation === this.incarnation) this.#refuse({ refused: failure.kind, text: failure.text });
     });
+  }
+
+  /** Waits for the disk, as a real node does before it exits. */
+  #closeAfterDivergence(disk: Disk, text: string): void {
+    const { schedule, onFailure } = this.#world;
+    const incarnation = this.incarnation;
+    const later = (run: () => void) => schedule.after(0, () => this.#live(incarnation, run));
+    later(() =>
+      disk.sync((failure) =>
+        later(() => (failure === null ? this.#refuse({ refused: 'diverged', text }) : onFailure?.())),
+      ),
+    );
   }
 
   /** Waits for the disk, as `actorum serve` does before it restarts the node within its process. */
@@ -295,6 +313,7 @@ export class SimulatedHost implements FaultyNode {
 
   #begin(disk: Disk, restored: Restored): void {
     const { schedule, prng, settings, joins, createCore, watcher, workload, isUserProtocol } = this.#world;
+    const { losesData = false } = this.#world;
     const incarnation = this.incarnation;
     const warn = (text: string) => {
       throw new Error(`${this.name} could not read a message of its own cluster: ${text}`);
@@ -324,18 +343,18 @@ export class SimulatedHost implements FaultyNode {
         workload,
         rywWaitMs: this.#world.rywWaitMs,
         raftStepper: this.#world.raftStepper,
-        isNew: this.diskChecker.syncs === 0,
+        isNew: this.diskChecker.syncs === 0 && !losesData,
         isDiskFull: () => this.isShortOfSpace,
         store: { ...(this.#world.store ?? DEFAULT_STORE), incarnationId: `life${this.incarnation}` },
         open: (_node, _cluster, opened) => opened({ disk, restored, isDurable: true }),
-        ...(settings === undefined ? {} : { settings }),
+        settings: { bootstrap: losesData ? 'all' : 'majority', ...settings },
         ...(joins === undefined ? {} : { joins }),
         createCore: createCore ?? createMember,
         build: this.build,
       },
     );
     const { steps, leaderChanges, failures, notices } = this.node;
-    listen(notices, ({ kind, text }) => (kind.endsWith('message') ? warn(text) : undefined));
+    listen(notices, ({ kind, text }) => (kind.endsWith('message') && !losesData ? warn(text) : undefined));
     listen(steps, (step) => watcher.onStep?.(this, step));
     const elections = leaderChanges.pipe(filter(({ node, leader }) => leader === node));
     listen(elections, ({ term }) => watcher.onElection?.(this, term));

@@ -4,6 +4,7 @@ import { Prng } from '../../core/util/prng.ts';
 import { commandLine } from '../../core/util/shell.ts';
 import { UsageError } from '../../core/util/usage.ts';
 import { type Assumptions, SYNCHRONOUS_DELAY_MS } from '../faults/assumptions.ts';
+import { DATA_LOSS_FAULTS } from '../faults/data-loss.ts';
 import type { Fault } from '../faults/fault.ts';
 import {
   drawInjections,
@@ -208,9 +209,12 @@ export function spareNodes(options: SimulationOptions): string[] {
 
 /** The faults that make sense for a workload. */
 export function faultsFor(workload: Workload, hasActors = false): readonly Fault[] {
-  const faults = [...FAULTS, ...LOAD_FAULTS, ...TRIGGERED_FAULTS].filter(
-    ({ needsConflictStore }) => workload === 'lww-kv' || !needsConflictStore,
-  );
+  const faults = [
+    ...FAULTS,
+    ...LOAD_FAULTS,
+    ...(hasActors ? [] : DATA_LOSS_FAULTS),
+    ...TRIGGERED_FAULTS,
+  ].filter(({ needsConflictStore }) => workload === 'lww-kv' || !needsConflictStore);
   if (hasLog(workload)) return hasActors ? faults : faults.filter(({ needsActors }) => !needsActors);
   // A corrupt disk loses the writes that no other node has yet. Only the checker of lww-kv can leave those out.
   return faults.filter(

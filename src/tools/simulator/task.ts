@@ -4,6 +4,7 @@ import { SOLUTIONS } from '../../core/maelstrom/solutions.ts';
 import { stepWithStockXState } from '../../core/runtime/step.ts';
 import type { TraceSink } from '../../core/trace/format.ts';
 import { MessageLog } from '../../core/util/message-log.ts';
+import { losesData } from '../faults/data-loss.ts';
 import type { RunSource } from '../report/source.ts';
 import { survivalOf } from '../workloads/lww-kv.ts';
 import type { TransitionCoverage } from '../workloads/transition-coverage.ts';
@@ -13,6 +14,7 @@ import { ProtocolRun } from './protocol-run.ts';
 import { linesAbout, simulationSource, type Wanted } from './report.ts';
 import type { SimulatedRun } from './run.ts';
 import { ConflictStoreRun } from './stores/conflict-store-run.ts';
+import { DataLossRun } from './stores/data-loss-run.ts';
 import { LogRun } from './stores/log-run.ts';
 
 /** A run to perform. It is JSON, because another process may perform it. */
@@ -79,6 +81,7 @@ export function createRun(
   if (create !== undefined) return create(options, observe, records);
   const { workload } = options;
   if (!isKeyValue(workload)) return new ProtocolRun(SOLUTIONS[workload], options, observe, records);
+  if (options.nemesis.some(losesData)) return new DataLossRun(options, observe, records);
   return new (hasLog(workload) ? LogRun : ConflictStoreRun)(options, observe, records);
 }
 

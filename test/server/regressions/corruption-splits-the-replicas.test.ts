@@ -55,7 +55,7 @@ it('a node stops permanently if its data differs from a majority, and only warns
   expect(['n1', 'n2'].map((id) => cluster.failure(id))).toEqual([null, null]);
 
   await cluster.run('n3');
-  const advice = /differs from that of the majority.*empty the directory/;
+  const advice = /differs from that of the majority.*do not delete.*move the directory away/;
   await expect.poll(() => String(cluster.failure('n1')), PATIENCE).toMatch(advice);
   await cluster.stop('n1');
   await expect(cluster.run('n1')).rejects.toThrow(/--data-dir .* differs from that of the majority/);

@@ -45,6 +45,7 @@ it('a follower is ready only when it has caught up, and reports its progress', a
   const cluster = await EmbeddedCluster.plan(['n1', 'n2', 'n3']);
   const [hidden = 0] = await freePorts(1);
   const link = await openLink(cluster.peerPort('n3'), hidden);
+  cluster.settings = { bootstrap: 'majority' };
   const options = ['--election-timeout-ms', '1000'];
   await Promise.all(['n1', 'n2'].map((id) => cluster.run(id, ...options)));
   await cluster.ready('n1');

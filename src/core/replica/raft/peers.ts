@@ -1,6 +1,7 @@
 import { Subject } from 'rxjs';
 import type { EventOf } from '../../../../machines/chart.ts';
 import type { RaftContext } from '../../../../machines/raft/context.ts';
+import { entryId, findDivergence } from '../../../../machines/raft/divergence.ts';
 import type {
   Entry,
   ForwardRequest,
@@ -8,7 +9,7 @@ import type {
   PeerMessage,
   RaftEffect,
 } from '../../../../machines/raft/events.ts';
-import { isEvicted } from '../../../../machines/raft/log.ts';
+import { entryAt, firstIndexOfTerm, isEvicted, lastIndex, termAt } from '../../../../machines/raft/log.ts';
 import { findProtocolViolation } from '../../../../machines/raft/message-validation.ts';
 import { markForwarded } from '../../../../machines/raft/reads.ts';
 import { toAdminEvent } from '../../../../machines/requests/forwarding.ts';
@@ -23,6 +24,7 @@ import type { ReadGate } from './read-gate.ts';
 import type { ReadersEffect, ReadersEvent } from './readers.ts';
 import type { ReplicatedState } from './replicated-state.ts';
 import type { RequestsEffect, RequestsEvent } from './requests.ts';
+import type { SavedCommit } from './saved-commit.ts';
 import { unlessCorrupt } from './state-items.ts';
 
 type PeersDependencies = {
@@ -32,9 +34,12 @@ type PeersDependencies = {
   readonly state: ReplicatedState;
   readonly appliedState: AppliedState;
   readonly readGate: ReadGate;
+  readonly savedCommit: SavedCommit;
   raftContext(): RaftContext;
   isTermDurable(): boolean;
   isStopped(): boolean;
+  /** Called instead of Raft for a leader's message that contradicts this node's log at `index`. */
+  onDivergence(index: number): void;
 };
 
 type PeersEvent =
@@ -57,6 +62,8 @@ export class Peers {
   readonly #deps: PeersDependencies;
   /** The term and the time of this node's latest request that the leader send new commit indexes without delay. */
   #commitRequest = { term: 0, sentMs: 0 };
+  /** The first entry of the latest term that this node has led. The log forgets it at a compaction. */
+  #termStart = { term: 0, index: 0 };
 
   constructor(deps: PeersDependencies) {
     this.#deps = deps;
@@ -76,8 +83,14 @@ export class Peers {
         return this.#deps.appliedState.endTransfer(event.to);
       case 'leader.changed':
         if (event.leader !== this.#deps.id) return this.#deps.appliedState.endAllTransfers();
+        this.#recordTermStart();
         return this.#deps.readGate.followLeader({ term: event.term, commitIndex: 0 });
     }
+  }
+
+  #recordTermStart(): void {
+    const { term, log, leader } = this.#deps.raftContext();
+    if (leader === this.#deps.id) this.#termStart = { term, index: firstIndexOfTerm(log, term) };
   }
 
   receive(message: PeerMessage): void {
@@ -87,6 +100,12 @@ export class Peers {
     if (message.type === 'forward.response') return emit(this.outlet, message);
     const reason = findProtocolViolation(this.#deps.raftContext(), message);
     if (reason !== null) return emit(this.#deps.streams.notices, impossibleMessageNotice(message, reason));
+    const divergence = findDivergence(
+      this.#deps.savedCommit.extend(this.#deps.raftContext()),
+      message,
+      this.#readEntry,
+    );
+    if (divergence !== null) return this.#deps.onDivergence(divergence);
     emit(this.outlet, { type: 'message.received', message });
     if (message.type !== 'append.request') return;
     const wasGateClosed = this.#deps.readGate.obstacle !== null;
@@ -122,10 +141,24 @@ export class Peers {
   }
 
   #sendMessage({ to, message }: Extract<RaftEffect, { type: 'send' }>): void {
-    if (message.type !== 'append.request' || !message.entries.some(isEvicted)) return this.#send(to, message);
-    const entries = this.#deps.appliedState.loadEntries(message.prevIndex + 1, message.entries);
-    if (entries !== null) this.#send(to, { ...message, entries });
+    if (message.type !== 'append.request') return this.#send(to, message);
+    const { log, progress } = this.#deps.raftContext();
+    const { prevIndex, prevTerm } = message;
+    // The message may have waited for the disk, while the log has changed.
+    const hasPrevious =
+      prevIndex > log.base.index && prevIndex <= lastIndex(log) && termAt(log, prevIndex) === prevTerm;
+    const previous = hasPrevious && progress[to]?.state === 'probing' ? this.#readEntry(prevIndex) : null;
+    const request = previous === null ? message : { ...message, prevId: entryId(previous) };
+    if (!message.entries.some(isEvicted)) return this.#send(to, request);
+    const entries = this.#deps.appliedState.loadEntries(prevIndex + 1, message.entries);
+    if (entries !== null) this.#send(to, { ...request, entries });
   }
+
+  /** Returns an entry of the log, from the disk if it was evicted; null if that has failed. */
+  readonly #readEntry = (index: number): Entry | null => {
+    const entry = entryAt(this.#deps.raftContext().log, index);
+    return isEvicted(entry) ? (this.#deps.appliedState.loadEntries(index, [entry])?.[0] ?? null) : entry;
+  };
 
   #sendSnapshotChunk(effect: Extract<RaftEffect, { type: 'snapshot.send' }>): void {
     const { type: _, to, ...request } = effect;
@@ -137,7 +170,13 @@ export class Peers {
       maxMessageBytes,
     );
     if (chunk === null) return emit(this.outlet, { type: 'snapshot.unavailable', to });
-    this.#send(to, { type: 'snapshot.request', ...request, ...chunk });
+    const { term, index } = this.#termStart;
+    this.#send(to, {
+      type: 'snapshot.request',
+      ...request,
+      ...chunk,
+      ...(term === request.term && { termStart: index }),
+    });
   }
 
   /** Sends requests to the leader, or results back to a follower. A message to this node itself is handled directly. */

@@ -10,6 +10,7 @@ import { mayDiscardState } from '../../../../machines/raft/snapshot-receiver.ts'
 import type { Result } from '../../../../machines/requests/events.ts';
 import { createInbox, emit } from '../../runtime/chart-actor.ts';
 import type { DiskFailure, Ports } from '../../runtime/ports.ts';
+import { createDivergenceError } from '../../storage/storage-error.ts';
 import { runToEnd } from '../../util/sliced.ts';
 import {
   describeReplay,
@@ -30,6 +31,7 @@ import { ReadGate } from './read-gate.ts';
 import { Readers } from './readers.ts';
 import { ReplicatedState } from './replicated-state.ts';
 import { Requests, requestDeadlineMs } from './requests.ts';
+import { SavedCommit } from './saved-commit.ts';
 import { Sessions } from './sessions.ts';
 import { unlessCorrupt } from './state-items.ts';
 import type { StateMachine } from './state-machine.ts';
@@ -67,8 +69,11 @@ export class RaftReplica<Machine extends StateMachine = StateMachine> {
   readonly #peers: Peers;
   readonly #applier: Applier;
   readonly #raftInput: RaftInput;
+  readonly #savedCommit: SavedCommit;
   readonly #isDiskFull: () => boolean;
   #hasDiscardedState = false;
+  /** The index at which this node's data was found to differ from its cluster's, in this run or an earlier one. */
+  #divergedAt: number | null;
   #hasEarlierIncarnation: boolean;
   /** True once the disk has failed. The replica then ignores all input. */
   #isStopped = false;
@@ -90,6 +95,9 @@ export class RaftReplica<Machine extends StateMachine = StateMachine> {
     this.#raftInput = createRaftInput(id, options.joins === true ? [] : voters, options);
     this.#ports = ports;
     this.#streams = streams;
+    this.#savedCommit = new SavedCommit(ports.disk, options.store?.restored);
+    const divergedAt = options.store?.restored?.counters.divergedAt;
+    this.#divergedAt = typeof divergedAt === 'number' ? divergedAt : null;
     this.#isDiskFull = options.isDiskFull ?? (() => false);
     // A joining node may replace an earlier node with the same name, which may have responded to clients.
     this.#hasEarlierIncarnation = options.joins === true || hasEarlierIncarnation(options.restored);
@@ -123,8 +131,10 @@ export class RaftReplica<Machine extends StateMachine = StateMachine> {
     this.#peers = new Peers({
       ...deps,
       appliedState: this.#applier.appliedState,
+      savedCommit: this.#savedCommit,
       isTermDurable: () => this.#raftCore.isTermDurable,
       isStopped: () => this.#isStopped,
+      onDivergence: (index) => this.haltAsDiverged(index),
     });
     this.calls = this.#peers.calls;
     connectRaft({
@@ -196,6 +206,11 @@ export class RaftReplica<Machine extends StateMachine = StateMachine> {
     return !this.#applier.queue.isIdle && !this.#applier.queue.isBlocked;
   }
 
+  /** Records the commit index on the disk, which may cost a sync. See `SavedCommit`. Call it between turns. */
+  saveCommitIndex(): void {
+    if (!this.#isStopped) this.#savedCommit.save(this.raft.snapshot.context);
+  }
+
   /** Takes a checkpoint if the next start would otherwise replay a long log. See `hasUnsavedWork`. */
   saveLongLog(): void {
     if (this.#isStopped) return;
@@ -248,6 +263,7 @@ export class RaftReplica<Machine extends StateMachine = StateMachine> {
   }
 
   start(): void {
+    if (this.#divergedAt !== null) return this.halt(createDivergenceError(this.#divergedAt).message);
     const checkpoint = this.#raftInput.restored?.checkpoint;
     if (checkpoint != null) unlessCorrupt(() => runToEnd(this.#applier.appliedState.restore(checkpoint)));
     if (this.#isStopped) return;
@@ -261,8 +277,8 @@ export class RaftReplica<Machine extends StateMachine = StateMachine> {
   }
 
   deliver(messages: readonly PeerMessage[]): void {
-    if (this.#isStopped) return;
     for (const message of messages) {
+      if (this.#isStopped) return;
       this.#peers.receive(message);
       if (message.type === 'snapshot.request') this.#makeRoomFor(message);
     }
@@ -356,6 +372,24 @@ export class RaftReplica<Machine extends StateMachine = StateMachine> {
   /** Stops the replica permanently, as if its disk had failed. `text` tells the operator why, and what to do. */
   halt(text: string): void {
     this.#raftCore.fail({ kind: 'corrupt', text });
+  }
+
+  /**
+   * Stops the replica because its data differs from its cluster's at this index, and marks its disk, so that it stays
+   * stopped. After a restart it would know less of what is committed, and might give up the only copy of those entries.
+   */
+  haltAsDiverged(index: number): void {
+    if (this.#isStopped) return;
+    this.#divergedAt = index;
+    this.#ports.disk.write({ type: 'store', changes: [], counters: { divergedAt: index } });
+    this.halt(createDivergenceError(index).message);
+    // The node has already stopped, so a failure of this sync changes nothing.
+    this.#ports.disk.sync(() => {});
+  }
+
+  /** True if the replica has stopped because its data differs from its cluster's. */
+  get hasDiverged(): boolean {
+    return this.#divergedAt !== null;
   }
 
   /** Returns the current time. The value is cached, so that all events in one batch of input see the same time. */

@@ -28,14 +28,14 @@ export function describeMissingLeader(
   if (voters.length === 0) return `${problem}; it waits for the cluster that it joins`;
   const silent = voters.filter((voter) => reportOf(voter) === null);
   if (![node, ...voters].some((member) => reportOf(member)?.hasLog)) {
-    const start = silent.length === 0 ? 'a' : `start ${inWords(silent, 'and')}. A`;
+    const start = silent.length === 0 ? 'a' : `start ${inWords(silent, 'and')} without deleting any data. A`;
     return `${problem} and no data; ${start} new cluster with --manual-init needs "actorum admin init"`;
   }
   if (isQuorum(membership, (voter) => reportOf(voter)?.isRecovering === false))
     return `${problem} yet, although a majority of the voters is running; if this lasts, check the links between them`;
   const lastResort = 'see "actorum admin recover", which may lose writes';
   if (!isQuorum(membership, (voter) => reportOf(voter)?.isRecovering !== true))
-    return `${problem}, because too many voters have lost their data; ${lastResort}`;
+    return `${problem}, because too many voters have lost their data. Start them with their directories if those still exist. Otherwise keep all remaining directories, and ${lastResort}`;
   return (
     `${problem}, because no majority of the voters is running with its data; start ${inWords(silent, 'and')} without deleting any data. ` +
     `Only if that is impossible, ${lastResort}`

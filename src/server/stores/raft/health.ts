@@ -337,7 +337,7 @@ export class HealthMonitor {
     if (this.reportOf(id)?.isRecovering) warnings.push(`${id} does not vote until it has the whole log`);
     if (differs(this.scrubOf(id), this.#deps.scrubber.latest))
       warnings.push(
-        `${id} and ${this.#deps.id} have different data; back up both. If the other members form a majority, restart the wrong one with an empty directory`,
+        `${id} and ${this.#deps.id} have different data, and either may have the only copy of some writes; back up both. If the other members form a majority, move the directory of one away, and restart it`,
       );
     if (version !== this.#version)
       warnings.push(`${id} runs version ${version}, and ${this.#deps.id} runs ${this.#version}`);

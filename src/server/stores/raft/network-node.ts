@@ -21,7 +21,6 @@ import { NodeStreams, type OpenedDisk } from '../../../core/replica/replica.ts';
 import { emit, listen } from '../../../core/runtime/chart-actor.ts';
 import { FAILURE_DETECTOR_TIMERS, type Ports, type Timers } from '../../../core/runtime/ports.ts';
 import type { DiskUse } from '../../../core/storage/files/disk-space.ts';
-import { createDivergenceError } from '../../../core/storage/storage-error.ts';
 import type { Tracer } from '../../../core/trace/tracer.ts';
 import { formatBytes } from '../../../core/util/format.ts';
 import type { Notice } from '../../../core/wire/notice.ts';
@@ -178,7 +177,7 @@ export class NetworkNode extends ClusterNode implements ServedNode {
           getHeadroomBytes: () => this.#quorumSpace.lowestHeadroomBytes,
         }),
         findDeletionLimit: () => this.#findDeletionLimit(),
-        settings,
+        settings: { bootstrap: 'all', ...settings },
         types,
         store: { mode: 'lww', incarnationId: randomId(), gossipIntervalMs: 500, tombstoneGraceMs: 0 },
         open: () => {},
@@ -297,6 +296,7 @@ export class NetworkNode extends ClusterNode implements ServedNode {
       this.#compactor?.tick(this.#options.heapBytes ?? HEAP_LIMIT_BYTES);
       this.#idleCheckpoints?.tick(this.#nowMs());
       if (this.#compactor !== null) this.#watchScrubs();
+      if (this.#options.space) this.replica.saveCommitIndex();
       this.#freeHistory();
       const { progress } = this.replica.raft.snapshot.context;
       if (Object.values(progress).every(({ state }) => state !== 'snapshot')) this.#transferRestarts = 0;
@@ -312,9 +312,7 @@ export class NetworkNode extends ClusterNode implements ServedNode {
     if (this.isFull) this.#scrubber.end();
     else if (isDue && role === 'leader') void this.request({ type: SCRUB }, 0);
     if (latest === undefined || !isOutvoted(latest, membership, (node) => this.#health.scrubOf(node))) return;
-    const { disk } = this.#options.storage;
-    disk.write({ type: 'store', changes: [], counters: { divergedAt: latest.index } });
-    disk.sync(() => this.replica.halt(createDivergenceError(latest.index).message));
+    this.replica.haltAsDiverged(latest.index);
   }
 
   /** Drops the history of keys when it takes more space than the majority has left. It holds the deleted values, too. */
@@ -542,6 +540,7 @@ export class NetworkNode extends ClusterNode implements ServedNode {
   /** Finishes processing the messages and requests that have already arrived, then stops the node. */
   async close(): Promise<void> {
     if (this.#compactor !== null) {
+      this.replica.saveCommitIndex();
       this.replica.saveLongLog();
       await pollUntil(() => !this.replica.hasUnsavedWork, LAST_CHECKPOINT_MS);
     }

@@ -1,5 +1,6 @@
 import { Subject } from 'rxjs';
 import { OMITTED } from '../../../../machines/json.ts';
+import { leaderMark } from '../../../../machines/raft/divergence.ts';
 import type { Entry, LeaderCall } from '../../../../machines/raft/events.ts';
 import { lastIndex } from '../../../../machines/raft/log.ts';
 import type { Result } from '../../../../machines/requests/events.ts';
@@ -382,13 +383,14 @@ export class RaftActors implements ActorHooks {
     // A numbered key does not qualify: writes of keys share its record, and they do not pass through here.
     const isNewKey = (key: IdempotencyKey) =>
       isPlainKey(key) && !recording.has(key.clientId) && !stateMachine.idempotency.has(key.clientId);
+    const number = leaderMark(this.#replica.raft.snapshot.context);
     const propose = (given: ActorChange, done: (index: number) => void) => {
       const { unappended, callbacks } = this.#ownership!;
       const { name, sent } = given;
       const change = rebasing.has(name) ? given : actorTables.dropHeavyDeltas(given);
       if (change !== given) rebasing.add(name);
       const key = change.request?.idempotencyKey;
-      unappended.push(buildEntry(change, term, key !== undefined && isNewKey(key)));
+      unappended.push(buildEntry(change, term, number, key !== undefined && isNewKey(key)));
       if (key !== undefined) countRecord(key, 1);
       callbacks.push((index) => {
         if (change !== given) rebasing.delete(name);
@@ -457,14 +459,14 @@ function* findFinished(view: ActorListing, type: string, beforeMs: number, limit
   return oldest.map(({ id }) => ({ name: nameOf(type, id), index: view.get(nameOf(type, id))?.index ?? 0 }));
 }
 
-function buildEntry(change: ActorChange, term: number, isNewKey: boolean): Entry {
+function buildEntry(change: ActorChange, term: number, number: number, isNewKey: boolean): Entry {
   const { row, delta } = change;
   let bytes = bytesOf(change);
   for (const field of ['view', 'details'] as const) {
     const own = delta?.[field];
     if (row && own) bytes += measureDelta(own) - Math.floor((1 - REBUILT_SHARE) * row[field].length);
   }
-  return { term, op: encodeChange(change, isNewKey), origin: null, number: 0, bytes };
+  return { term, op: encodeChange(change, isNewKey), origin: null, number, bytes };
 }
 
 /**

@@ -110,6 +110,11 @@ export class DiskChecker {
     return lastIndex(this.#durable.log) > 0;
   }
 
+  /** Whether the disk was replaced, and no node has started from the new one yet. Its content is unknown until then. */
+  get isReplaced(): boolean {
+    return this.#isReplaced;
+  }
+
   /** Called when the disk was replaced. The next start accepts whatever data the new one contains. */
   replaced(): void {
     this.#isReplaced = true;

@@ -40,7 +40,7 @@ export type SimulationStats = {
 };
 export type SimulationResult = RunResult<SimulationStats>;
 
-type RaftSnapshot = SnapshotFrom<typeof raftMachine>;
+export type RaftSnapshot = SnapshotFrom<typeof raftMachine>;
 
 /**
  * Simulates one cluster in virtual time: clients and faults for a while, then recovery, then every key is read from
@@ -252,7 +252,8 @@ export class LogRun extends SimulatedRun<SimulationStats> implements ClusterWatc
   }
 }
 
-function hashOf({ node }: SimulatedHost): number | undefined {
+/** The hash of a node's applied state; undefined while the node is down. */
+export function hashOf({ node }: SimulatedHost): number | undefined {
   const stateMachine = node?.raftReplica?.stateMachine;
   if (stateMachine === undefined) return undefined;
   stateMachine.validate();

@@ -13,7 +13,10 @@ it.each([
     states: ['empty', 'empty', 'empty'],
     advice: /^n1 has no leader and no data; a new cluster .*admin init/,
   },
-  { states: ['empty', 'silent', 'silent'], advice: /no data; start n2 and n3\. A new cluster .*admin init/ },
+  {
+    states: ['empty', 'silent', 'silent'],
+    advice: /no data; start n2 and n3 without deleting any data\. A new cluster .*admin init/,
+  },
   { states: ['whole', 'whole', 'silent'], advice: /although a majority of the voters is running/ },
   {
     states: ['whole', 'silent', 'silent'],
@@ -23,7 +26,10 @@ it.each([
     states: ['empty', 'whole', 'silent'],
     advice: /start n3 without deleting any data\. Only if .*admin recover/,
   },
-  { states: ['empty', 'whole', 'empty'], advice: /too many voters have lost their data; .*admin recover/ },
+  {
+    states: ['empty', 'whole', 'empty'],
+    advice: /too many voters have lost their data\. .*keep all remaining directories.*admin recover/,
+  },
 ] as const)(
   'a node without a leader gives advice that works if the voters are $states',
   ({ states, advice }) => {

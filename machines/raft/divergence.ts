@@ -1,0 +1,70 @@
+import type { RaftContext } from './context.ts';
+import type { AppendRequest, Entry, RaftMessage } from './events.ts';
+import { lastIndex, termAt } from './log.ts';
+
+/**
+ * This file detects a leader whose log contradicts this node's. Raft rules that out (paper section 5.4), but only if no
+ * voter forgets its log. After a voter has returned with an old copy of its disk, this node may have the only copy of
+ * acknowledged writes. So it must neither follow that leader nor give up its log: it stops
+ * (docs/decisions/0029-recovering-nodes.md).
+ */
+
+type Follower = Pick<RaftContext, 'term' | 'log' | 'commitIndex'>;
+/** Returns the entry at an index of the follower's log, from the disk if necessary; null if the disk has failed. */
+type ReadEntry = (index: number) => Entry | null;
+
+/**
+ * Returns an index at which a leader's message contradicts this node's log; null if there is none. Two things are
+ * contradictions: the leader lacks a committed entry, or it has another entry with the same index and term.
+ */
+export function findDivergence(
+  follower: Follower,
+  message: RaftMessage,
+  readEntry: ReadEntry,
+): number | null {
+  if (message.term < follower.term) return null;
+  if (message.type === 'append.request') return compareEntries(follower, message, readEntry);
+  if (message.type !== 'snapshot.request') return null;
+  const { checkpoint, termStart, term } = message;
+  const known = termStart === undefined ? [checkpoint] : [{ index: termStart, term }, checkpoint];
+  const misfit = known.find((entry) => !fitsCommittedLog(follower, entry.index, entry.term));
+  return misfit === undefined ? null : Math.min(misfit.index, follower.commitIndex);
+}
+
+function compareEntries(follower: Follower, message: AppendRequest, readEntry: ReadEntry): number | null {
+  const { log, commitIndex } = follower;
+  const { prevIndex, prevTerm, prevId, entries } = message;
+  for (let index = prevIndex; index <= prevIndex + entries.length; index += 1) {
+    const entry = entries[index - prevIndex - 1];
+    const term = entry?.term ?? prevTerm;
+    if (!fitsCommittedLog(follower, index, term)) return Math.min(index, commitIndex);
+    if (index > lastIndex(log)) break;
+    const id = entry === undefined ? prevId : entryId(entry);
+    if (id === undefined || index <= log.base.index || term !== termAt(log, index)) continue;
+    const ownEntry = readEntry(index);
+    if (ownEntry !== null && entryId(ownEntry) !== id) return index;
+  }
+  return null;
+}
+
+/**
+ * Whether a log with this term at `index` can have all committed entries. Terms never fall along a log, so they also
+ * bound the terms of compacted entries, and of later ones.
+ */
+function fitsCommittedLog({ log, commitIndex }: Follower, index: number, term: number): boolean {
+  if (index < log.base.index) return term <= log.base.term;
+  return index <= commitIndex ? term === termAt(log, index) : term >= termAt(log, commitIndex);
+}
+
+/**
+ * A whole number that tells apart two entries with the same index and term. Those exist if a majority has forgotten a
+ * term, and has used its number again. Incarnations are random, so different requests rarely have the same id.
+ */
+export function entryId({ origin, number }: Entry): number {
+  return ((origin?.incarnation ?? 0) % 2 ** 52) + (number % 2 ** 52);
+}
+
+/** The `number` of the commands that a leader creates itself: a few digits of its incarnation, which keep entries short. */
+export function leaderMark({ settings }: Pick<RaftContext, 'settings'>): number {
+  return settings.incarnation % 99_991;
+}

@@ -1,0 +1,82 @@
+/**
+ * A node returned from an old copy of its directory, and formed a majority with one that had been down. The third node
+ * then followed their leader, and served its own history beside theirs.
+ *
+ * Cause: a follower skipped the entries that it had committed, and took entries of the same index and term for equal.
+ */
+import { cpSync, renameSync, rmSync } from 'node:fs';
+import { join } from 'node:path';
+import { expect, it } from 'vitest';
+import { lastIndex } from '../../../machines/raft/log.ts';
+import { adminCommand } from '../../../src/server/cli/admin.ts';
+import { runCommand } from '../../support/command.ts';
+import { ignoreStalls } from '../../support/stalls.ts';
+import { EmbeddedCluster } from '../embedded-cluster.ts';
+
+ignoreStalls();
+
+const PATIENCE = { timeout: 60_000, interval: 100 };
+const ADVICE = /differs from that of the majority.*do not delete.*admin recover.*move the directory away/;
+
+/** Makes n1 the only node with the key `old`, and lets n2 and n3 write `new`. */
+async function split(reusesTerm: boolean) {
+  const cluster = await EmbeddedCluster.start(['n1', 'n2', 'n3']);
+  const pathOf = (name: string) => join(cluster.directory, name);
+  const succeed = (id: string, method: string, path: string, body: unknown) =>
+    expect.poll(() => cluster.ask(id, method, path, body), PATIENCE).toMatchObject({ status: 200 });
+  const termOf = (id: string) => cluster.node(id).replica.raft.snapshot.context.term;
+  const stop = (...ids: string[]) => Promise.all(ids.map((id) => cluster.stopAbruptly(id)));
+  const run = (...ids: string[]) => Promise.all(ids.map((id) => cluster.run(id)));
+  await stop('n1', 'n2', 'n3');
+  cpSync(pathOf('n2'), pathOf('copy'), { recursive: true });
+  await run('n1', 'n2');
+  await succeed('n1', 'PUT', '/kv/old', 1);
+  await expect
+    .poll(() => cluster.node('n1').replica.state.appliedIndex, PATIENCE)
+    .toBeGreaterThanOrEqual(lastIndex(cluster.node('n1').replica.raft.snapshot.context.log));
+  const oldTerm = termOf('n1');
+  await stop('n1', 'n2');
+  rmSync(pathOf('n2'), { recursive: true });
+  renameSync(pathOf('copy'), pathOf('n2'));
+  await run('n2', 'n3');
+  await succeed('n2', 'PUT', '/kv/new', 2);
+  while (!reusesTerm && termOf('n2') <= oldTerm)
+    for (const to of ['n2', 'n3']) await succeed('n2', 'POST', '/leader', { to });
+  const listKeys = async (id: string) => {
+    await cluster.ready(id);
+    return (await cluster.ask(id, 'GET', '/kv')).body.items.map(({ key }: { key: string }) => key);
+  };
+  return { cluster, pathOf, listKeys, isReused: termOf('n2') === oldTerm };
+}
+
+/** The node may stop before or after it has opened its ports. */
+async function expectStop(cluster: EmbeddedCluster): Promise<void> {
+  await cluster.run('n1').catch(() => {});
+  await expect.poll(() => cluster.log('n1'), PATIENCE).toMatch(ADVICE);
+  await cluster.stop('n1');
+  await expect(cluster.run('n1')).rejects.toThrow(/--data-dir .* differs from that of the majority/);
+}
+
+it('a follower stops if its leader lacks a committed entry, and its advice saves both histories', async () => {
+  const { cluster, pathOf, listKeys } = await split(false);
+  await expectStop(cluster);
+
+  renameSync(pathOf('n1'), pathOf('kept'));
+  await cluster.run('n1');
+  expect(await listKeys('n1')).toEqual(['new']);
+
+  for (const id of ['n1', 'n2']) await cluster.stop(id);
+  const mixed = await runCommand(adminCommand, ['recover', pathOf('kept'), pathOf('n2')]);
+  expect(mixed).toMatchObject({ status: 2, stderr: expect.stringContaining('pass it alone') });
+  const alone = await runCommand(adminCommand, ['recover', pathOf('kept'), '--accept-data-loss']);
+  expect(alone).toMatchObject({ status: 0 });
+  cluster.dataDirs.set('n1', pathOf('kept'));
+  await cluster.run('n1');
+  expect(await listKeys('n1')).toEqual(['old']);
+});
+
+it('a follower stops if its leader has other entries of the same term', async ({ skip }) => {
+  const { cluster, isReused } = await split(true);
+  if (!isReused) skip('a split vote has given the two leaders different terms');
+  await expectStop(cluster);
+});
