@@ -20,9 +20,10 @@ import { TAGGED_PREFIX, TooLong } from '../actors/model/values.ts';
 import { buildUnknownEventError } from '../actors/owner/reads.ts';
 import { traceRequest } from '../actors/step/actor-monitor.ts';
 import { MAX_IMPORT_BYTES } from '../actors/step/export.ts';
+import type { Replacement } from '../actors/step/restore.ts';
 import { MAX_ROW_LENGTH } from '../actors/step/save.ts';
-import type { Question } from '../http/authorization.ts';
-import { type Caller, Permission, showOutcome, showRefusal } from '../http/disclosure.ts';
+import type { Ask, Question } from '../http/authorization.ts';
+import { type Caller, Permission, showOutcome, showRefusal, unlessForbidden } from '../http/disclosure.ts';
 import { callExecutor } from '../http/executor-calls.ts';
 import { checkKey, scopeNumberedKey } from '../http/headers.ts';
 import { LIMITS } from '../http/limits.ts';
@@ -103,6 +104,7 @@ async function runCall(
   if (ask !== null) await ask(buildQuestion(call, preferParsed(parsed, sent)));
   if (ask !== null && creation !== null)
     await ask(buildQuestion(creation.call, preferParsed(parsedInput, creation.sent)));
+  if (ask !== null && call.type === 'replace') await refuseBlindReplacement(ask, call);
   // Refs and timers can send events to any actor, about which the hook is never asked.
   if (ask !== null && call.type === 'import') await ask({ action: 'operate' });
   const encoded = sent?.format === 'encoded' ? sent.text : field in given ? (state ?? encode()) : null;
@@ -186,6 +188,21 @@ function submit(
   });
   if (audit === null || op.type === 'send' || op.type === 'create') return applied;
   return audit({ action: op.type === 'remove' ? 'delete' : op.type, type: op.actor, id: op.id }, applied);
+}
+
+/** @throws HttpError 403 if a `replace` has a context, and the caller may not read all of the present one */
+async function refuseBlindReplacement(
+  ask: Ask,
+  { actor: type, id, state }: ActorCall & { type: 'replace' },
+): Promise<void> {
+  if ((state as Replacement).context === undefined) return;
+  const grant = await unlessForbidden(ask({ action: 'read', type, id }));
+  if (grant?.limit === null) return;
+  throw new HttpError(
+    403,
+    ERROR.abort,
+    `authorize hides parts of ${type} ${id}, and a new context would erase them; replace only the value, or use credentials that may read all of it`,
+  );
 }
 
 /** Throws the error of a schema if the hook would allow the request. Other clients must not learn what is valid. */
