@@ -17,7 +17,7 @@ import type { Authorize } from './http/authorization.ts';
 import { CredentialFiles } from './http/credential-files.ts';
 import type { ConflictSettings } from './stores/conflict/conflict-node.ts';
 import type { PostgresPool } from './stores/postgres/pool.ts';
-import { formatHostAndPort, readHostAndPort } from './transport/sockets.ts';
+import { formatHostAndPort, isLoopbackHost, readHostAndPort } from './transport/sockets.ts';
 
 /** The options of `startNode`. `actorum serve` has the same options as flags: `dataDir` becomes `--data-dir`. */
 export type NodeOptions = {
@@ -66,7 +66,10 @@ export type NodeOptions = {
   readonly gossipIntervalMs?: number | undefined;
   /** Conflict store only: the minimum time to keep the tombstone of a deleted key. Default: one hour. */
   readonly tombstoneGraceMs?: number | undefined;
-  /** The directory in which this node stores its data. Default: `actorum-data/<id>`. */
+  /**
+   * The directory in which this node stores its data. Default: `actorum-data/<id>`, which a node creates only if it
+   * listens on loopback alone.
+   */
   readonly dataDir?: string | undefined;
   /**
    * The machines to run. Pass one or more paths or file URLs of modules that export them, to run them in a separate
@@ -116,7 +119,10 @@ export type NodeOptions = {
    * An `onError` that the module exports receives the original, also under `actorum serve`.
    */
   readonly onError?: OnError | undefined;
-  /** Allows listening on an address other than loopback without TLS. */
+  /**
+   * Allows listening beyond loopback without TLS. It also allows such an HTTP address, `handler` and `fetch` without
+   * `authorize` or `tokenFile`, so that every client may do everything.
+   */
   readonly insecure?: boolean | undefined;
   /** The maximum number of requests per second from one IP address. Further requests get 429. Default: no limit. */
   readonly rateLimit?: number | undefined;
@@ -325,6 +331,7 @@ export function checkOptions(options: NodeOptions, formatOption: FormatOption = 
     joinUrl: given.join === undefined ? null : new URL(given.join).origin,
     isManualInit: given.manualInit === true,
     dataDir: given.dataDir ?? join('actorum-data', id),
+    isDataDirNamed: given.dataDir !== undefined,
     ...checkTimeouts(given, formatOption),
     stopTimeoutMs: given.stopTimeoutMs,
     maxPromises: given.maxPromises,
@@ -339,7 +346,10 @@ export function checkOptions(options: NodeOptions, formatOption: FormatOption = 
     clusterName: given.clusterName,
     credentials: readCredentials(given, formatOption),
     access: normalizeAccess(given),
+    /** Whether other machines can reach any of the node's ports. */
     isOpen,
+    isHttpOpen: !isLoopback(given.http),
+    isInsecure: given.insecure,
     rateLimit: given.rateLimit,
     logLevel: given.logLevel,
     logFormat: given.logFormat,
@@ -583,6 +593,5 @@ function checkMembers(
 
 /** Reports whether an address, such as `127.0.0.1:7070`, has a loopback host. */
 function isLoopback(hostAndPort: string): boolean {
-  const host = readHostAndPort(hostAndPort)?.host ?? '';
-  return host === 'localhost' || host === '::1' || /^127\./.test(host);
+  return isLoopbackHost(readHostAndPort(hostAndPort)?.host ?? '');
 }

@@ -19,6 +19,7 @@ test.each<[NodeOptions, string, string, string]>([
   [{ dataDir: '' }, 'dataDir is ""', '--data-dir=', '--data-dir is ""'],
   [{ http: '7070x' }, 'http is "7070x"', '--http 7070x', '--http is "7070x"'],
   [{ http: '0.0.0.0:1' }, 'add tls.cert, tls.key and tls.ca', '--http 0.0.0.0:1', '--http 0.0.0.0 is open'],
+  [{ http: '127.example.com:1' }, 'there is no TLS', '--http 127.0.0.1.example.com:1', 'there is no TLS'],
   [
     { heartbeatMs: 1.5 },
     'heartbeatMs is 1.5; it takes a whole',
@@ -60,9 +61,53 @@ test('values are not read as command-line text', () => {
   expect(checkOptions({ cluster, dataDir: '--help' })).toMatchObject({ members: cluster, dataDir: '--help' });
 });
 
-test('serve refuses an empty ACTORUM_STORE, and ignores other empty variables', () => {
-  expect(() => readServeOptions([], { ACTORUM_STORE: '' })).toThrow('--store');
-  expect(readServeOptions([], { ACTORUM_ID: '' })).toMatchObject({ id: 'n1' });
+test.each([
+  'ACTORUM_STORE',
+  'ACTORUM_TOKEN_FILE',
+  'ACTORUM_DATA_DIR',
+  'ACTORUM_TLS_CERT',
+  'ACTORUM_ACTORS',
+  'ACTORUM_CONFIG',
+  'ACTORUM_MANUAL_INIT',
+])('serve refuses an empty %s', (name) =>
+  expect(() => readServeOptions([], { [name]: '' })).toThrow(`${name} is empty`),
+);
+
+test.each([
+  'ACTORUM_TOKENS_FILE',
+  'ACTORUM_TOKENFILE',
+  'ACTORUM_TOKEN_PATH',
+  'ACTORUM_TOKENS',
+  'ACTORUM__TOKEN_FILE',
+  'ACTORUM-TOKEN-FILE',
+  'ACTROUM_TOKEN_FILE',
+  'actorum_token_file',
+  'ACTORUM_DATA_DIRECTORY',
+  'ACTORUM_DATADIR',
+  'ACTORUM_DATA',
+  'ACTORUM_STORE_URL',
+  'ACTORUM_ACTOR',
+  'ACTORUM_TLS_CERT_FILE',
+  'ACTORUM_MANUEL_INIT',
+])('serve refuses the near miss %s', (name) => {
+  expect(() => readServeOptions([], { [name]: 'x' })).toThrow(`no option for the variable ${name}`);
+});
+
+test('serve ignores the variables of Kubernetes, of other commands and of other programs', () => {
+  const injected = ['PORT', 'PORT_7070_TCP', 'PORT_7070_TCP_ADDR', 'SERVICE_HOST', 'SERVICE_PORT_HTTP'];
+  const services = ['', 'TLS_', 'ETCD_', 'HTTP_', 'DATA_', 'N1_'];
+  const others = 'TOKEN DEV_CHILD PLAY_URL CLOCK_FILE URL HOME VERSION IP STORE_PASSWORD'.split(' ');
+  const names = [...services.flatMap((service) => injected.map((name) => service + name)), ...others];
+  const foreign = [
+    'ACTORUM',
+    'ACTOR_ID',
+    'ACTOR_CONFIG',
+    'DATA_DIR',
+    ...names.map((name) => `ACTORUM_${name}`),
+  ];
+  expect(readServeOptions([], Object.fromEntries(foreign.map((name) => [name, ''])))).toMatchObject({
+    id: 'n1',
+  });
 });
 
 test('serve prefers the command line to the environment, and that to the configuration file', () => {

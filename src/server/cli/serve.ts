@@ -15,6 +15,7 @@ import { checkOptions, DEFAULTS, type NodeOptions, type ServeOptions } from '../
 import type { Serving, UserCode } from '../running-node.ts';
 import { serve } from '../serving.ts';
 import { allowExitOnHungDisk } from '../transport/liveness.ts';
+import { readVariables } from './variables.ts';
 
 /** `checkOptions` knows the ranges. */
 const amount = number(0, 1e9);
@@ -40,7 +41,7 @@ const SERVE = command(
     '--manual-init',
     'never bootstrap a cluster automatically; wait for existing members or for "actorum admin init". Recommended in production',
   )
-  .option('--data-dir <dir>', 'the directory for durable state (default: actorum-data/NAME)')
+  .option('--data-dir <dir>', 'the directory for durable state (default, on loopback: actorum-data/NAME)')
   .option('--http <address>', 'listen address for the HTTP API and the console', DEFAULTS.http)
   .option(
     '--etcd <address>',
@@ -94,7 +95,7 @@ const SERVE = command(
     amount,
   )
   .option('--advertise <address>', 'address that other workers connect to, if it differs from --listen')
-  .optionsGroup('Security (without TLS or --insecure, a node listens only on loopback):')
+  .optionsGroup('Security (beyond loopback, a node needs TLS and tokens or a hook, or --insecure):')
   .option('--tls-cert <file>', "this node's TLS certificate")
   .option('--tls-key <file>', "this node's TLS private key")
   .option('--tls-ca <file>', 'certificate of the CA that signed all node certificates')
@@ -116,7 +117,7 @@ const SERVE = command(
     "accept requests for this host name, such as a proxy's; may be repeated",
     repeated,
   )
-  .option('--insecure', 'allow listening on non-loopback addresses without TLS')
+  .option('--insecure', 'allow listening on non-loopback addresses without TLS or tokens')
   .option(
     '--rate-limit <n>',
     'maximum requests per second from one IP address; excess requests get 429 (default: no limit)',
@@ -169,6 +170,7 @@ Examples:
   npx actorum serve --workload lww-kv --mode vv                                   the conflict store, with siblings
 
   npx actorum serve --id n1 --cluster n1=10.0.0.1:7071,n2=10.0.0.2:7071,n3=10.0.0.3:7071 --http 10.0.0.1:7070 \\
+    --data-dir /var/lib/actorum --token-file tokens \\
     --tls-cert n1.pem --tls-key n1-key.pem --tls-ca ca.pem                        one of three machines (docs/deploy.md)`,
   );
 
@@ -202,15 +204,10 @@ function membersIn(text: string): { readonly [node: string]: string } {
   return Object.fromEntries(members);
 }
 
-/** `ACTORUM_DATA_DIR=x` stands for `--data-dir=x`. Commander's own variables would take `false` for true. */
+/** Commander's own variables would take `false` for true. */
 function fromEnvironment(environment: NodeJS.ProcessEnv): string[] {
-  return SERVE.options.flatMap((option) => {
-    const value = environment[`ACTORUM_${option.name().toUpperCase().replaceAll('-', '_')}`];
-    // An empty URL is a secret that was not filled in. Without it, each worker would start a store of its own.
-    return value === undefined || (value === '' && option.name() !== 'store')
-      ? []
-      : argument(option.name(), value);
-  });
+  const names = SERVE.options.map((option) => option.name());
+  return readVariables(environment, names).flatMap(([name, value]) => argument(name, value));
 }
 
 const REPEATED = ['actors', 'allow-origin', 'allow-host'];

@@ -1,5 +1,5 @@
 import { constants } from 'node:crypto';
-import { connect, createServer, type Socket } from 'node:net';
+import { connect, createServer, isIPv4, type Socket } from 'node:net';
 import {
   type ConnectionOptions,
   connect as connectTls,
@@ -44,6 +44,11 @@ export function readHostAndPort(text: string): HostAndPort | null {
 
 export function formatHostAndPort({ host, port }: HostAndPort): string {
   return `${host.includes(':') ? `[${host}]` : host}:${port}`;
+}
+
+/** Whether only this machine can reach the host. Any name but `localhost` may resolve to another address. */
+export function isLoopbackHost(host: string): boolean {
+  return host === 'localhost' || host === '::1' || (isIPv4(host) && host.startsWith('127.'));
 }
 
 /** Like `connectOnce`, but closes the connection when its credentials are no longer valid. */

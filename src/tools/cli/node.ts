@@ -149,7 +149,7 @@ function readOptions(args: readonly string[]) {
       'remove one of them',
     );
   const workload =
-    given.workload ?? oneOf('ACTORUM_WORKLOAD', process.env.ACTORUM_WORKLOAD || 'lin-kv', WORKLOADS);
+    given.workload ?? oneOf('ACTORUM_WORKLOAD', process.env.ACTORUM_WORKLOAD ?? 'lin-kv', WORKLOADS);
   if (given.join && !hasLog(workload)) {
     throw new UsageError(
       `--join does not work with --workload ${workload}`,
