@@ -3,6 +3,7 @@ import type { ClientConfig } from 'pg';
 import { parse, toClientConfig } from 'pg-connection-string';
 import { describeFileError, formatFileOption } from '../../../core/host/secret-files.ts';
 import { oneOf, UsageError } from '../../../core/util/usage.ts';
+import { isLoopbackHost } from '../../transport/sockets.ts';
 import { buildTlsOptions, checkSecurity, type Demands, SECURITY_VARIABLES } from './security.ts';
 
 type Config = ClientConfig & Demands;
@@ -112,7 +113,18 @@ function listAddresses(listed: readonly ClientConfig[], given: Record<string, st
   }));
 }
 
-function addFallback(config: Config, mode: string | undefined, given: Record<string, string>): HostConfigs {
+/** Without any TLS option, a connection that leaves this machine prefers TLS, as in libpq. */
+function chooseDefaultMode({ host: given, ssl }: Config): string | undefined {
+  const host = given || process.env.PGHOST || 'localhost';
+  return ssl !== undefined || host.startsWith('/') || isLoopbackHost(host) ? undefined : 'prefer';
+}
+
+function addFallback(
+  config: Config,
+  sslMode: string | undefined,
+  given: Record<string, string>,
+): HostConfigs {
+  const mode = sslMode ?? chooseDefaultMode(config);
   if (mode !== 'prefer' && mode !== 'allow') return [config];
   const plain = { ...config, ssl: false };
   const encrypted = { ...config, ssl: { ...(config.ssl as object), rejectUnauthorized: false } };
