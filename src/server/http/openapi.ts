@@ -64,7 +64,7 @@ export function buildDocument(
 
 /** @param indexes the names that `where.NAME` stands for */
 function describeOperation(path: string, operation: OpenApiOperation, indexes: readonly string[]): object {
-  const { id, summary, query = [], headers = [], body, response, status = 200, media } = operation;
+  const { id, summary, query = [], headers = [], body, response, status = 200, media, accepted } = operation;
   const json = (schema: Schema) => ({ 'application/json': { schema } });
   const text = { type: 'string' };
   return {
@@ -90,6 +90,7 @@ function describeOperation(path: string, operation: OpenApiOperation, indexes: r
         description: 'Success',
         content: { ...(response && json(response)), ...(media && { [media]: { schema: text } }) },
       },
+      ...(accepted && response && { 202: { description: accepted, content: json(response) } }),
       default: {
         description: '`applied` says whether the request may have happened',
         content: json({ $ref: '#/components/schemas/Error' }),

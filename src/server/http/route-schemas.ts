@@ -74,7 +74,7 @@ export const PARAMETERS = {
   at: ['Lists the keys as they were at this recent index, such as the `index` of the first page', INDEX],
   lease: ['The id of a lease to attach the key to', TEXT],
   copies: [
-    'The number of nodes that must have the change on disk before the response; 1 by default',
+    'The number of nodes that must have the change on disk before the response. Without it, a change gets 202 if no majority has it',
     { type: 'integer', minimum: 1 },
   ],
   conflicts: ['In mode vv, lists only the keys that have several values', FLAG],
@@ -199,6 +199,8 @@ export type OpenApiOperation = {
   /** The schema of a successful JSON response. `status` is its HTTP status, 200 by default. */
   readonly response?: Schema;
   readonly status?: number;
+  /** What the status 202 means, if the operation can have it. Its body is `response`, too. */
+  readonly accepted?: string;
   /** The media type of a successful response that is not JSON, such as an event stream. */
   readonly media?: string;
 };
@@ -549,16 +551,25 @@ export function conflictOperations(mode: Mode): RouteOperations {
   }[mode];
   const page = fields({ items: listOf(fields({ key: TEXT, ...item })), next: orNull(TEXT) });
   const query = QUERIES.conflictWrite;
+  const accepted = 'This node has the change on disk, but no majority has confirmed it';
   const members = fields({ store: TEXT, mode: TEXT, nodes: NAMES, unreachable: NAMES });
   return {
     'GET /kv/*': [
       { id: 'getKey', summary: 'Reads a key from the local replica', headers: SESSION, response: read },
     ],
     'PUT /kv/*': [
-      { id: 'putKey', summary: 'Writes a key', query, headers, body: ANY, response: fields(written) },
+      {
+        id: 'putKey',
+        summary: 'Writes a key',
+        query,
+        headers,
+        body: ANY,
+        response: fields(written),
+        accepted,
+      },
     ],
     'DELETE /kv/*': [
-      { id: 'deleteKey', summary: 'Deletes a key', query, headers, response: fields(deleted) },
+      { id: 'deleteKey', summary: 'Deletes a key', query, headers, response: fields(deleted), accepted },
     ],
     'GET /kv': [
       {
