@@ -1,7 +1,10 @@
+import { existsSync } from 'node:fs';
+import { resolve } from 'node:path';
 import type { Logger } from '../core/host/log.ts';
 import type { DataKind, ValidateSuperblock } from '../core/replica/open-disk.ts';
 import { type NodeStorage, openStorage } from '../core/replica/open-disk.ts';
 import type { OpenedDisk } from '../core/replica/replica.ts';
+import { UsageError } from '../core/util/usage.ts';
 import type { Closers } from './closers.ts';
 import type { ServeOptions } from './options.ts';
 import { logFormatRaises } from './running-node.ts';
@@ -14,12 +17,18 @@ import { awaitSavedInvitation } from './stores/saved-invitation.ts';
  * @throws UsageError if the directory cannot be used at all, or another node uses it
  */
 export async function openDataDirectory(
-  { dataDir, formatOption }: ServeOptions,
+  { dataDir, isDataDirNamed, isOpen, formatOption }: ServeOptions,
   kind: DataKind,
   log: Logger,
   closers: Closers,
   check: ValidateSuperblock = () => {},
 ): Promise<NodeStorage | null> {
+  // The default depends on the working directory, so a start from a new release folder would look like a lost disk.
+  if (isOpen && !isDataDirNamed && !existsSync(dataDir))
+    throw new UsageError(
+      `this node listens beyond loopback, and its default directory ${resolve(dataDir)} does not exist`,
+      `name its directory with ${formatOption('dataDir')}. If it has run before, its data is in ${dataDir} below the working directory of that run`,
+    );
   const storage = await openStorage(dataDir, kind, log, {
     option: formatOption('dataDir'),
     validatesOnOpen: true,
@@ -42,11 +51,11 @@ export function openDiskOf(
   log: Logger,
 ): Promise<OpenedDisk | null> {
   logFormatRaises(log, storage.format);
-  return new Promise((resolve) => {
+  return new Promise((done) => {
     storage.open(id, voters, (result) => {
-      if ('disk' in result) return resolve(result);
+      if ('disk' in result) return done(result);
       log.error('refusal' in result ? result.refusal : result.text);
-      resolve(null);
+      done(null);
     });
   });
 }

@@ -1,6 +1,7 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import * as v from 'valibot';
 import type { EventFromLogic, InputFrom } from 'xstate';
+import { ERROR } from '../../machines/error-codes.ts';
 import { fromJson } from '../../machines/json.ts';
 import { conditions, createChecker, fields, settings } from '../client/argument-checks.ts';
 import { COUNT, CREATION, EVENT, IDEMPOTENCY_KEY, NAME, STATE } from '../client/signatures.ts';
@@ -19,6 +20,7 @@ import { parseIdempotencyKey } from './http/headers.ts';
 import { createFetch } from './http/web-fetch.ts';
 import { loadPolyfills } from './load-machines.ts';
 import { type ActorCall, callActor } from './routes/actor-calls.ts';
+import type { Serving } from './running-node.ts';
 import { HttpError } from './util/http-error.ts';
 
 /** The options for a direct call to an embedded node, such as `send`. Used by `startNode` and `startTestNode`. */
@@ -120,11 +122,12 @@ export type EmbeddedNode<A extends Machines = Machines> = {
    * @example
    * createServer(node.handler('/api')).listen(3000);
    * app.use('/api', node.handler()); // Express removes the prefix itself
+   * @throws Error unless the node has an `authorize` hook, a `tokenFile` or `insecure: true`
    */
   handler(prefix?: string): (request: IncomingMessage, response: ServerResponse, next?: () => void) => void;
   /**
    * Serves the HTTP API, including streams, as a Fetch API handler. The `authorize` hook applies. The caller must strip
-   * any mount prefix from the path.
+   * any mount prefix from the path. Responds with 403 unless the node has a hook, a `tokenFile` or `insecure: true`.
    *
    * @example
    * app.all('/actors/*', (c) => node.fetch(c.req.raw)); // Hono
@@ -156,7 +159,12 @@ const checkArguments = createChecker({
 /** The application's own calls are one caller. The id of a client cannot contain a space. */
 const APPLICATION = 'embedded node';
 
-type Server = Pick<HttpServer, 'actors' | 'handle'>;
+/** `mayBePublic` is undefined for a test node, which has no real data. */
+type Server = Pick<Serving, 'actors' | 'handle' | 'mayBePublic'>;
+
+const UNPROTECTED =
+  'node.handler() and node.fetch() would let every visitor read and change all data; give startNode an authorize hook ' +
+  '(docs/access.md) or a tokenFile, or insecure: true if your own code checks each request';
 
 /**
  * Builds the methods of an `EmbeddedNode`. `getServer` runs on each call, as a restart replaces the server.
@@ -164,14 +172,19 @@ type Server = Pick<HttpServer, 'actors' | 'handle'>;
  */
 export function bindCalls(
   getServer: () => Server | Promise<Server>,
-  slot?: { readonly window: CallWindow; track<T>(call: Promise<T>): Promise<T> },
+  slot?: { readonly window: CallWindow; readonly latest: Server; track<T>(call: Promise<T>): Promise<T> },
 ): Omit<EmbeddedNode, 'id' | 'url' | 'stop'> {
   const withServer = <T>(use: (server: Server) => T | Promise<T>) => {
     const server = getServer();
     return server instanceof Promise ? server.then(use) : use(server);
   };
   const handle: HttpServer['handle'] = (request, response) =>
-    void withServer((server) => server.handle(request, response));
+    void withServer((server) => {
+      // A hot reload may have removed the hook since the handler was mounted.
+      if (server.mayBePublic !== false) return server.handle(request, response);
+      const { status, body } = new HttpError(403, ERROR.abort, UNPROTECTED);
+      response.writeHead(status, { 'content-type': 'application/json' }).end(JSON.stringify(body));
+    });
   const fetch = createFetch(handle);
   type Method = Parameters<typeof checkArguments>[0];
   type Given = { readonly type: string; readonly id: string; readonly options: CallOptions } & Record<
@@ -210,7 +223,10 @@ export function bindCalls(
       change('replace', { type, id, state, options }, (plain) => ({ type: 'replace', state: plain.state })),
     delete: (type, id, options = {}) =>
       change('delete', { type, id, options }, () => ({ type: 'remove' })).then(({ index }) => ({ index })),
-    handler: (prefix = '') => mountHandler(handle, prefix),
+    handler(prefix = '') {
+      if (slot?.latest.mayBePublic === false) throw new Error(UNPROTECTED);
+      return mountHandler(handle, prefix);
+    },
     fetch: async (request) => withServer(() => fetch(request)),
   };
 }

@@ -31,6 +31,8 @@ export type Serving = Omit<HttpServer, 'close'> & {
   readonly store: string;
   /** The underlying Raft node; undefined for the other stores. */
   readonly node?: NetworkNode;
+  /** Whether an application may mount the HTTP interface: the node has a hook, tokens or the option `insecure`. */
+  readonly mayBePublic?: boolean;
   /** Emits the reason when the node fails permanently. */
   readonly failures: Observable<string>;
   /** Resolves with null when the node can serve requests, or with the reason why it never will. */

@@ -17,12 +17,34 @@ import type { Serving, Started, UserCode } from './running-node.ts';
 export function serve(options: ServeOptions, code: UserCode, log: Logger): Promise<Serving | null> {
   return startWithClosers(async (closers) => {
     closers.add(() => code.close());
+    const mayBePublic = checkAccess(options, code);
     const started = await startStore(options, code, log, closers);
     if (started === null) return null;
     const reloads = options.credentials.hasFiles ? options.credentials.watch(log) : null;
     closers.add(() => reloads?.unsubscribe());
-    return Object.assign(started, { failures: merge(started.failures, code.executor.failures) });
+    return Object.assign(started, { mayBePublic, failures: merge(started.failures, code.executor.failures) });
   });
+}
+
+/**
+ * Checks the options that depend on the `authorize` hook, which is known only when the user's code is loaded.
+ * @returns whether strangers may reach the HTTP interface
+ */
+function checkAccess(options: ServeOptions, code: UserCode): boolean {
+  const { formatOption } = options;
+  const hasHook = (options.access.authorize ?? code.hook) !== null;
+  if (options.etcd !== null && hasHook) {
+    throw new UsageError(
+      `${formatOption('etcd')} would bypass the authorize hook, which checks only HTTP requests`,
+      'leave one out, or serve the clients of etcd from a cluster of their own',
+    );
+  }
+  const mayBePublic = hasHook || options.credentials.current.tokens !== null || options.isInsecure;
+  if (mayBePublic || !options.isHttpOpen) return mayBePublic;
+  throw new UsageError(
+    `${formatOption('http')} ${options.http.host} is open to other machines, and TLS alone lets every client read and write`,
+    `add ${formatOption('tokenFile')} or an authorize hook (docs/access.md), or ${formatOption('insecure')} in a network that you trust`,
+  );
 }
 
 async function startStore(
@@ -32,12 +54,6 @@ async function startStore(
   closers: Closers,
 ): Promise<Started | null> {
   const { postgres, conflict } = options;
-  if (options.etcd !== null && (options.access.authorize ?? code.hook) !== null) {
-    throw new UsageError(
-      `${options.formatOption('etcd')} would bypass the authorize hook, which checks only HTTP requests`,
-      'leave one out, or serve the clients of etcd from a cluster of their own',
-    );
-  }
   if (conflict !== null) return startConflictStore(options, conflict, code, log, closers);
   if (postgres !== null) {
     const { startWorker } = await import('./postgres-start.ts');

@@ -29,6 +29,7 @@ async function evaluate(place: NodeOptions, edition: string, meta = {}) {
     stepTimeoutMs: 60_000,
     executorTimeoutMs: 120_000,
     actors: { diary },
+    authorize: ({ action }) => action === 'read',
   });
   onTestFinished(() => node.stop());
   return node;
