@@ -102,13 +102,6 @@ export function Steps(props: StepsProps) {
                 <time>{localTimeText(step.time)}</time>
                 <span>
                   <b>{eventTypeText(step.event.type).replace(/^actorum\./, '')}</b> <i>{sourceText(step)}</i>
-                  {step.migratedFrom === undefined ? null : (
-                    <i>
-                      {' '}
-                      with the migration from{' '}
-                      {step.migratedFrom === '' ? 'no version' : `version ${step.migratedFrom}`}
-                    </i>
-                  )}
                 </span>
                 <span>{outcomeText(step)}</span>
                 <i>{[...new Set(step.changes.map(({ path }) => path[0]))].join(', ')}</i>
@@ -128,7 +121,8 @@ function outcomeText({ status, ignored, value }: SentStep): string {
 }
 
 /** Where the event of a step came from, unless a client has sent it. */
-function sourceText({ cause, from, event, earlierEvents }: SentStep): string {
+function sourceText({ cause, from, event, earlierEvents, migratedFrom }: SentStep): string {
+  if (migratedFrom !== undefined && cause !== 'migrate') return '+ migration';
   if (earlierEvents !== undefined)
     return cause === 'send' ? 'with input' : `${earlierEvents.length + 1} results`;
   if (cause === 'message') return `from ${from}`;
@@ -138,7 +132,7 @@ function sourceText({ cause, from, event, earlierEvents }: SentStep): string {
   return cause === 'timer' ? 'timer' : '';
 }
 
-function Changes({ step: { event, changes, status, output } }: { readonly step: ShownStep }) {
+function Changes({ step: { event, changes, status, output, migratedFrom } }: { readonly step: ShownStep }) {
   const text = (value: Json) => shortened(fullText(value), 400);
   const { type: _, ...fields } = event;
   return (
@@ -147,6 +141,14 @@ function Changes({ step: { event, changes, status, output } }: { readonly step: 
         <div>
           <dt>event</dt>
           <dd>{text(fields)}</dd>
+        </div>
+      )}
+      {migratedFrom === undefined ? null : (
+        <div>
+          <dt>migration</dt>
+          <dd>
+            from {migratedFrom === '' ? 'no version' : `version ${migratedFrom}`}; the changes include it
+          </dd>
         </div>
       )}
       {status === 'error' ? (

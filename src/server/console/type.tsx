@@ -54,11 +54,13 @@ export function Type(props: TypeProps) {
         </h2>
         {version === null ? null : <span class="quiet">version {version}</span>}
         <span class="total">{value === undefined ? '' : counted(all.total, 'actor')}</span>
-        {all.suspended + all.retrying + all.paused + all.done + misfits.incompatible === 0 ? null : (
+        {all.suspended + all.retrying + all.paused + all.done + misfits.incompatible + misfits.unmigrated ===
+        0 ? null : (
           <span class="quiet">of which</span>
         )}
         {tag(all.suspended, 'suspended', 'error', 'lost')}
         {tag(misfits.incompatible, 'incompatible', '', 'lost')}
+        {tag(misfits.unmigrated, 'in need of a migration', '', 'paused')}
         {all.retrying === 0 ? null : (
           <a class="tag retrying" href={listLink(type, RETRYING)}>
             {formatNumber(all.retrying)} retrying

@@ -363,7 +363,7 @@ describe.skipIf(executable === null)('the console', () => {
     const source = readFileSync(await download.path(), 'utf8');
     runTest(source, { parcel: build('open', '1') });
     expect(source).toContain('count: 2, added: true');
-    await shows('.history .chosen', 'with the migration from no version');
+    await shows('.history .chosen', 'from no version; the changes include it');
 
     await restart({ parcel: build('renamed', '1') });
     await page.goto(`${urls[0]}/ui/#/`);
