@@ -17,7 +17,7 @@ const MAX_DEPTH = 6;
 const MAX_VALUES = 200;
 /** Of a log, only the last entries are recorded, because only they change. */
 const MAX_ENTRIES = 3;
-const MAX_TERMS = 8;
+export const MAX_TERMS = 8;
 
 const LEFT_OUT = '…';
 

@@ -176,7 +176,7 @@ export type VerdictRecord = {
    * were lost.
    */
   readonly lostWrites?: number;
-  /** Only for a failed simulation. */
+  /** Only for a failed run. */
   readonly diagnosis?: Diagnosis;
 };
 
@@ -194,6 +194,8 @@ export type Diagnosis = {
   readonly steps: readonly { readonly t: number; readonly text: string }[];
   /** The operations of clients that contradict each other, one line each. */
   readonly operations?: readonly string[];
+  /** The state of each node after the last step, and what clients still wait for, one line each. */
+  readonly states?: readonly string[];
 };
 
 /** Records are missing here, because the reader of the trace was too slow. */

@@ -1,5 +1,5 @@
 import { DelayLine } from '../host/delay-line.ts';
-import type { TraceRecord, TraceSink, VerdictRecord } from './format.ts';
+import type { Diagnosis, TraceRecord, TraceSink, VerdictRecord } from './format.ts';
 import { parseHeader, parseRecord } from './reader.ts';
 import { Tracer } from './tracer.ts';
 
@@ -70,9 +70,9 @@ export class RunTrace {
   }
 
   /** Ends the trace with the verdict. */
-  close(verdict: VerdictRecord['verdict'], text: string, lostWrites?: number): void {
+  close(verdict: VerdictRecord['verdict'], text: string, lostWrites?: number, diagnosis?: Diagnosis): void {
     this.flush();
-    this.tracer.verdict(verdict, text, lostWrites);
+    this.tracer.verdict(verdict, text, lostWrites, diagnosis);
     this.flush();
   }
 

@@ -4,6 +4,7 @@ import { hash } from '../util/hash.ts';
 import { bounded, boundedFields, listEdits, pathsBelow } from './bound.ts';
 import {
   type ClusterRecord,
+  type Diagnosis,
   type FaultRecord,
   isProtocolActor,
   type LostRecord,
@@ -109,9 +110,9 @@ export class Tracer {
     this.#sink({ kind: 'chart', t: this.#t(), chart, definition });
   }
 
-  verdict(verdict: VerdictRecord['verdict'], text: string, lostWrites = 0): void {
+  verdict(verdict: VerdictRecord['verdict'], text: string, lostWrites = 0, diagnosis?: Diagnosis): void {
     const lost = lostWrites === 0 ? {} : { lostWrites };
-    this.#sink({ kind: 'verdict', t: this.#t(), verdict, text, ...lost });
+    this.#sink({ kind: 'verdict', t: this.#t(), verdict, text, ...lost, ...(diagnosis && { diagnosis }) });
   }
 
   /** Records the definition of a user's machine at its first step. Returns the id of the chart. */

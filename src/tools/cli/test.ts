@@ -24,6 +24,7 @@ import { type Reported, reportLines } from '../processes/terminal-report.ts';
 import { openReport, writeReport } from '../report/file.ts';
 import type { RunSource } from '../report/source.ts';
 import { summaryOf } from '../report/summary.ts';
+import { diagnoseRealRun } from '../shrink/failure.ts';
 import { checkAsRecorded, describeChecker } from '../workloads/checker-event.ts';
 import { survivalOf } from '../workloads/lww-kv.ts';
 import {
@@ -242,6 +243,12 @@ async function perform(
     valid === true ? 'ok' : valid === false ? 'illegal' : 'unknown',
     line,
     survivalOf(verdict)?.lost,
+    valid === false
+      ? diagnoseRealRun(line, { history: events, verdict }, workload, [
+          running.violatedMs,
+          running.sinceStartMs(),
+        ])
+      : undefined,
   );
   return { source: { ...source, verdict }, summary, judgements };
 }

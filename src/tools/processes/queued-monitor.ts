@@ -15,13 +15,20 @@ export type StepReport = Cause & { readings: number[] };
 
 /** A step of a node, a step of a client chart, or null for the next of the callbacks. */
 type Entry =
-  | { readonly node: string; readonly report: StepReport }
-  | { readonly client: string; readonly cause: Cause; readonly completion: NodeStep['completion'] }
+  | { readonly node: string; readonly report: StepReport; readonly atMs: number }
+  | {
+      readonly client: string;
+      readonly cause: Cause;
+      readonly completion: NodeStep['completion'];
+      readonly atMs: number;
+    }
   | null;
 
 export type QueuedMonitorOptions = {
   /** Takes the steps that do not fit into memory. */
   readonly file: string;
+  /** The time of the run, in milliseconds. */
+  readonly nowMs: () => number;
   /** Called once, when a property is violated. */
   readonly onViolation: (violation: Failure) => void;
   /** Called with the progress while the run waits for the checks. */
@@ -46,6 +53,8 @@ const NO_TIMERS: NodeStep['timers'] = new Map();
  */
 export class QueuedMonitor {
   readonly protocol: ProtocolDefinition;
+  /** When the step arrived that has violated a property. */
+  violatedMs: number | undefined;
   readonly #monitor: PropertyMonitor;
   readonly #options: QueuedMonitorOptions;
   readonly #queue: SpillingQueue<Entry>;
@@ -89,14 +98,14 @@ export class QueuedMonitor {
 
   /** @param size the length of the report as JSON */
   observeNode(node: string, report: StepReport, size: number): void {
-    this.#push({ node, report }, size);
+    this.#push({ node, report, atMs: this.#options.nowMs() }, size);
   }
 
   observeClient(client: string, cause: Cause, step: NodeStep): void {
     this.#monitor.noteCoverage(step);
     // Properties see only the calls of a client, and not its state.
     if (cause.type !== 'operation' && step.completion === null) return;
-    const entry = { client, cause, completion: step.completion };
+    const entry = { client, cause, completion: step.completion, atMs: this.#options.nowMs() };
     this.#push(entry, JSON.stringify(entry).length);
   }
 
@@ -197,11 +206,13 @@ export class QueuedMonitor {
 
   #check(entry: Entry): void {
     this.#taken += 1;
+    const wasValid = this.violation === null;
     if (entry === null) this.#callbacks.shift()!();
     else if ('node' in entry) this.#monitor.replay(entry.node, entry.report);
     else {
       const { client, cause, completion } = entry;
       this.#monitor.observe(client, cause, { taken: [], timers: NO_TIMERS, sent: [], completion });
     }
+    if (wasValid && this.violation !== null) this.violatedMs = entry?.atMs;
   }
 }

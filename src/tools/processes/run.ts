@@ -94,6 +94,7 @@ export class ProcessRun {
       deps.monitor &&
       new QueuedMonitor(deps.monitor, {
         file: join(logDir, 'unchecked-steps'),
+        nowMs: () => this.sinceStartMs(),
         onViolation: ({ text }) => this.#endLoadEarly(text),
         tell: (text) => this.#tell(text),
       });
@@ -193,6 +194,11 @@ export class ProcessRun {
   /** Whether mistakes that Maelstrom accepts are only notes. */
   get #isLenient(): boolean {
     return this.options.workload.isMaelstroms === true && !this.options.program.isOurs;
+  }
+
+  /** When a step has violated a property of the protocol, in milliseconds since the start. */
+  get violatedMs(): number | undefined {
+    return this.#monitor?.violatedMs;
   }
 
   sinceStartMs(): number {

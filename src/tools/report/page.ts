@@ -215,7 +215,9 @@ function stepsToFailure({ diagnosis, command }: RunSource): string {
   const items = diagnosis.steps.map(
     ({ t, text }) => `<li><time>${formatSeconds(t, 3)}</time><span>${escaped(text)}</span></li>`,
   );
+  const states = (diagnosis.states ?? []).map((text) => `<li>${escaped(text)}</li>`).join('');
   return `<section class="evidence"><h2>The steps that led there</h2><ol class="steps">${items.join('')}</ol>
+${states && `<h3>In the end</h3><ul class="end-states">${states}</ul>`}
 <p>Replay the run with <code>${escaped(command)}</code></p></section>`;
 }
 

@@ -120,6 +120,7 @@ tbody th { font-weight: 400; }
   border-top: 1px solid var(--line); }
 .steps time { color: var(--soft); text-align: right; white-space: nowrap; font-variant-numeric: tabular-nums; }
 .steps span { overflow-wrap: anywhere; white-space: pre-wrap; }
+.end-states { font-size: 0.92rem; overflow-wrap: anywhere; }
 .evidence pre { font-size: 0.85rem; }
 .evidence > pre:not(.table) { white-space: pre-wrap; }
 @media (max-width: 600px) { figure, .over-time figure { padding: 0.6rem; } .tiles { grid-template-columns: 1fr 1fr; }

@@ -1,4 +1,4 @@
-import { max } from 'd3-array';
+import { max, min } from 'd3-array';
 import type { Diagnosis } from '../../core/trace/format.ts';
 import { roundTime } from '../../core/trace/tracer.ts';
 import { formatSeconds } from '../../core/util/format.ts';
@@ -32,7 +32,13 @@ export function kindOfFailure({ cause }: RunResult): string | null {
 
 /** When the history had all operations that show the failure; infinite if it is not a failure of the history. */
 export function findEvidentMs(result: RunResult, workload: Workload): number {
-  if (!isFromHistory(result)) return Number.POSITIVE_INFINITY;
+  return isFromHistory(result) ? findCompleteMs(result, workload) : Number.POSITIVE_INFINITY;
+}
+
+type Judged = Pick<RunResult, 'history' | 'verdict'>;
+
+/** The end of the operations that contradict each other, or else of the whole history. */
+function findCompleteMs(result: Judged, workload: Workload): number {
   const named = hasFinalReads(workload) ? undefined : result.verdict.contradictions[0]?.operations;
   const events = named?.map(({ invocation, completion }) => completion ?? invocation) ?? result.history;
   return (
@@ -70,6 +76,32 @@ export function createDiagnosis(result: RunResult, rows: readonly Row[], failedM
     t: roundTime(failedMs),
     steps: rows.map((row) => ({ t: roundTime(row.timeMs!), text: stepText(row, ' · ') })),
     ...(contradiction && { operations: describeOperations(contradiction) }),
+  };
+}
+
+/**
+ * The diagnosis of a run with real processes, at the first of its failures. It has no steps.
+ * @param timesMs when other failures were seen, and when the run ended
+ */
+export function diagnoseRealRun(
+  line: string,
+  judged: Judged,
+  workload: Workload,
+  timesMs: readonly (number | undefined)[],
+): Diagnosis {
+  const { anomalies, contradictions } = judged.verdict;
+  const contradictedMs = contradictions.length === 0 ? undefined : findCompleteMs(judged, workload);
+  const firstMs = min([...timesMs, ...anomalies.map(({ timeMs }) => timeMs), contradictedMs], (ms) => ms)!;
+  const summary = [
+    line,
+    ...contradictions.slice(0, 1).flatMap(({ title }) => (line.includes(title) ? [] : `${title}.`)),
+  ];
+  return {
+    summary,
+    nodes: anomalies.flatMap(({ node }) => node ?? []).slice(0, 1),
+    index: null,
+    t: roundTime(firstMs),
+    steps: [],
   };
 }
 

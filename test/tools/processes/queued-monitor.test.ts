@@ -20,7 +20,7 @@ function open(run: Run, onCall?: () => void) {
   const monitor = new PropertyMonitor(protocolOf(run, onCall), ['n1']);
   const file = join(tmpdir(), `actorum-steps-${process.pid}`);
   const onViolation = vi.fn();
-  const queued = new QueuedMonitor(monitor, { file, onViolation, tell() {} });
+  const queued = new QueuedMonitor(monitor, { file, nowMs: () => 0, onViolation, tell() {} });
   const { load, watch } = reportsOf(run);
   for (const report of load) queued.observeNode('n1', report, 100);
   return { monitor, queued, watch, onViolation };

@@ -2,6 +2,7 @@ import { readFileSync } from 'node:fs';
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
+import { interval } from 'rxjs';
 import { fromJson } from '../../../../machines/json.ts';
 import { randomId } from '../../../core/host/entropy.ts';
 import { packageRoot } from '../../../core/host/package.ts';
@@ -16,6 +17,8 @@ export type InspectServer = {
 };
 
 const HOST = '127.0.0.1';
+/** An empty line is sent this often, so that the page can tell a quiet run from a frozen server. */
+const PULSE_MS = 2000;
 
 export type ServerOptions = {
   /** Absent for a page without events. */
@@ -58,9 +61,10 @@ export async function startServer(options: ServerOptions): Promise<InspectServer
     } else if (refusal === null && path === home) {
       beginResponse(response, 200, 'text/html').end(page());
     } else if (refusal === null && feed !== undefined && path === `${home}events`) {
-      const detach = feed.attach(beginResponse(response, 200, 'application/jsonl'));
-      request.on('close', detach);
-      response.on('error', detach);
+      const following = interval(PULSE_MS).subscribe(() => response.write('\n'));
+      following.add(feed.attach(beginResponse(response, 200, 'application/jsonl')));
+      request.on('close', () => following.unsubscribe());
+      response.on('error', () => following.unsubscribe());
     } else {
       const lost = `there is no ${path}; the page has the address that was printed at the start`;
       const [status, reason] = refusal ?? [404, lost];

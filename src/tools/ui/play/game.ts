@@ -1,7 +1,7 @@
 import type { SimulationOptions } from '../../simulator/options.ts';
-import type { PlaygroundLink } from './link.ts';
+import { FREE_PLAY_SECONDS, type PlaygroundLink } from './link.ts';
 import { PlaySession } from './session.ts';
-import { type Clip, clipsOf, type Story } from './stories/story.ts';
+import { type Clip, clipsOf, judgeAnswer, type Story } from './stories/story.ts';
 
 /** At the automatic speed, the slowest message with words takes this real time. Between such messages, time is faster. */
 const READABLE_MS = 1100;
@@ -13,12 +13,10 @@ const EVENTS_PER_FRAME = 1500;
 const EVENTS_AHEAD = 150;
 /** The most events before the first frame. */
 const EVENTS_AT_OPENING = 200_000;
-/** A run of at most this many seconds is simulated ahead, so that the page can show how it ends. */
-const FORESEEN_SECONDS = 60;
+/** The most messages that are simulated ahead, because a session needs memory for each. */
+const MESSAGES_AHEAD = 2_000_000;
 /** A step that finds no event ends after this time. */
 const LONGEST_STEP_MS = 1000;
-/** How much longer `prolong` makes a run. */
-const MORE_SECONDS = 300;
 const NEVER = Number.POSITIVE_INFINITY;
 
 /** The place of the reader in a story. After the last scene comes the question. */
@@ -26,7 +24,8 @@ export type Reading = {
   readonly story: Story;
   readonly clips: readonly Clip[];
   readonly index: number;
-  isSolved: boolean;
+  /** A question is `missed` if its hint no longer leads to a solution. */
+  status: 'open' | 'missed' | 'solved';
 };
 
 /** The state of the page: a session, the passing of its time, and a story. It uses no DOM. */
@@ -43,6 +42,12 @@ export class Game {
   version = 0;
   /** The time that the session has to reach as fast as it can; null if it is there. */
   soughtMs: number | null;
+  /** The run on its way to an earlier time. Until it arrives, `session` stays as it was. */
+  #replay: PlaySession | null = null;
+  /** What the player has done during a seek. It happens when the session has arrived. */
+  #waiting: (() => void)[] = [];
+  /** The length of the run before `finish` has shortened it. */
+  #unfinishedSeconds: number | undefined;
   #pausesMs = NEVER;
 
   constructor({ options, atMs }: Omit<PlaygroundLink, 'story'>) {
@@ -59,16 +64,24 @@ export class Game {
     return !run.isOver && nowMs < options.seconds * 1000;
   }
 
+  /** The time of the next move, in milliseconds. */
+  get shownMs(): number {
+    return this.soughtMs === null || this.soughtMs === NEVER ? this.session.nowMs : this.soughtMs;
+  }
+
+  /** Whether the end of the run is being simulated, or is too far away for that. Free play has no end to show. */
+  get foresight(): 'none' | 'running' | 'too long' {
+    const { run, options, arrivalsMs } = this.furthest;
+    if (run.isOver || isFreePlay(options)) return 'none';
+    return arrivalsMs.length * weightOf(options) < MESSAGES_AHEAD ? 'running' : 'too long';
+  }
+
   /** Does the work of one frame. @param elapsedMs the real time since the last frame */
   tick(elapsedMs: number): void {
     if (this.soughtMs !== null) this.#catchUp(EVENTS_PER_FRAME);
     else if (this.isPlaying) this.#pass(elapsedMs);
     this.#lookAhead();
-    const { reading } = this;
-    if (reading?.isSolved === false && this.#question?.isSolved(this.session)) {
-      reading.isSolved = true;
-      this.pause();
-    }
+    if (this.soughtMs === null) this.#judge();
   }
 
   pause(): void {
@@ -79,15 +92,18 @@ export class Game {
   /** Plays or pauses. A run that is over begins again. */
   toggle(): void {
     if (this.isPlaying) return this.pause();
-    if (this.session.run.isOver) this.seek(0);
-    if (this.session.nowMs >= this.#pausesMs) this.#pausesMs = NEVER;
+    if (this.soughtMs === null && this.session.run.isOver) this.seek(0);
+    if (this.shownMs >= this.#pausesMs) this.#pausesMs = NEVER;
     if (this.speed === 0) this.speed = null;
     this.isPlaying = true;
   }
 
   /** Pauses at this virtual time in milliseconds. An earlier time is reached by replaying the run. */
   seek(ms: number): void {
-    if (ms < this.session.nowMs) this.session = new PlaySession(this.session.options);
+    if (this.#waiting.length > 0) return void this.#waiting.push(() => this.seek(ms));
+    if (ms >= this.session.nowMs) this.#replay = null;
+    else if (this.#replay === null || ms < this.#replay.nowMs)
+      this.#replay = new PlaySession(this.session.options);
     this.soughtMs = ms;
     this.pause();
     this.#catchUp(EVENTS_PER_FRAME);
@@ -95,8 +111,11 @@ export class Game {
 
   /** Goes to the next or the previous note. A small step also stops where a message arrives. */
   step(direction: -1 | 1, isSmall: boolean): void {
-    const { session } = this;
-    const { nowMs, notes } = session;
+    // A session knows its past, so a step back need not wait for a replay.
+    const isKnown = direction < 0 && this.#replay !== null && this.#waiting.length === 0;
+    if (!isKnown && this.#defer(() => this.step(direction, isSmall))) return;
+    const { session, shownMs: nowMs } = this;
+    const { notes } = session;
     const arrivals = isSmall ? session.arrivalsMs : [];
     if (direction < 0) {
       const noteMs = notes.findLast(({ atMs }) => atMs < nowMs)?.atMs ?? 0;
@@ -109,28 +128,38 @@ export class Game {
 
   /** Makes moves now, and plays the future that follows from them. @param moves as `PlaySession.play` takes them */
   play(...moves: readonly string[]): void {
-    if (!this.takesMoves || moves.length === 0) return;
-    this.#show(this.session.play(moves));
+    if (moves.length === 0 || this.#defer(() => this.play(...moves)) || !this.takesMoves) return;
+    this.#show(this.session.play(moves, this.#unfinishedSeconds));
     const waitsFor = this.#question?.waitsFor ?? '';
     if (this.speed !== 0) this.isPlaying ||= moves.some((move) => move.startsWith(waitsFor));
   }
 
-  /** Ends load and faults now, lets the cluster recover, and checks the run. */
+  /** Ends load and faults after all that the player has done and seen, lets the cluster recover, and checks the run. */
   finish(): void {
+    if (this.#defer(() => this.finish())) return;
     const { options, nowMs } = this.session;
-    const moves = (options.moves ?? []).filter(({ atMs }) => atMs <= nowMs);
-    this.open({ ...options, moves, seconds: Math.ceil(nowMs / 100 + 0.01) / 10 }, NEVER);
+    const seenMs = isFreePlay(options) ? this.furthest.nowMs : 0;
+    const endMs = Math.max(nowMs, seenMs, options.moves?.at(-1)?.atMs ?? 0);
+    const unfinishedSeconds = this.#unfinishedSeconds ?? options.seconds;
+    const seconds =
+      this.#unfinishedSeconds === undefined ? Math.ceil(endMs / 100 + 0.01) / 10 : options.seconds;
+    this.open({ ...options, seconds: Math.min(options.seconds, seconds) }, NEVER);
+    this.#unfinishedSeconds = unfinishedSeconds;
   }
 
   /** Undoes the end of load and faults, and plays on from there. */
   prolong(): void {
     const { options } = this.session;
-    this.open({ ...options, seconds: Math.ceil(options.seconds) + MORE_SECONDS }, options.seconds * 1000);
+    this.open(
+      { ...options, seconds: Math.ceil(options.seconds) + FREE_PLAY_SECONDS },
+      options.seconds * 1000,
+    );
     this.isPlaying = true;
   }
 
   /** Shows another run, paused at this time. */
   open(options: SimulationOptions, atMs: number): void {
+    this.#waiting = [];
     this.#show(new PlaySession(options));
     this.seek(atMs);
   }
@@ -139,7 +168,7 @@ export class Game {
   read(story: Story, index: number): void {
     const clips = this.reading?.story === story ? this.reading.clips : clipsOf(story);
     const { options, fromMs, toMs } = clips[index]!;
-    this.reading = { story, clips, index, isSolved: false };
+    this.reading = { story, clips, index, status: 'open' };
     this.open(options, fromMs);
     this.#pausesMs = toMs;
     this.isPlaying = this.#question === null && this.speed !== 0;
@@ -150,7 +179,30 @@ export class Game {
     return reading !== null && reading.index === reading.story.scenes.length ? reading.story.question : null;
   }
 
+  #judge(): void {
+    const { reading, session } = this;
+    const question = this.#question;
+    if (reading === null || question === null || reading.status === 'solved') return;
+    const status = judgeAnswer(question, reading.clips.at(-1)!, session);
+    if (status === reading.status) return;
+    reading.status = status;
+    this.version += 1;
+    if (status === 'solved') this.pause();
+  }
+
+  /**
+   * Lets an act wait for the end of a seek. A seek to the end of the run stops instead, at the moment that is shown.
+   * @returns whether it waits
+   */
+  #defer(act: () => void): boolean {
+    if (this.soughtMs === NEVER && this.#waiting.length === 0) this.soughtMs = null;
+    if (this.soughtMs !== null) this.#waiting.push(act);
+    return this.soughtMs !== null;
+  }
+
   #show(session: PlaySession): void {
+    this.#replay = null;
+    this.#unfinishedSeconds = undefined;
     this.session = session;
     this.furthest = session;
     this.soughtMs = null;
@@ -168,12 +220,17 @@ export class Game {
   }
 
   #catchUp(events: number): void {
-    if (this.soughtMs !== null && this.#advance(this.session, this.soughtMs, events)) this.soughtMs = null;
+    const session = this.#replay ?? this.session;
+    if (this.soughtMs === null || !this.#advance(session, this.soughtMs, events)) return;
+    this.session = session;
+    this.#replay = null;
+    this.soughtMs = null;
+    for (const act of this.#waiting.splice(0)) act();
   }
 
   #lookAhead(): void {
     const { options } = this.session;
-    if (options.seconds > FORESEEN_SECONDS || this.furthest.run.isOver || this.soughtMs !== null) return;
+    if (this.foresight !== 'running' || this.soughtMs !== null) return;
     if (this.furthest === this.session) this.furthest = new PlaySession(options);
     this.#advance(this.furthest, NEVER, this.isPlaying ? EVENTS_AHEAD : EVENTS_PER_FRAME);
   }
@@ -185,15 +242,16 @@ export class Game {
       left -= 1;
       return left === 0;
     });
-    if (
-      session.nowMs > this.furthest.nowMs &&
-      (session.run.isOver || session.options.seconds > FORESEEN_SECONDS)
-    ) {
+    if (session.nowMs > this.furthest.nowMs && (session.run.isOver || isFreePlay(session.options))) {
       this.furthest = session;
     }
     this.version += 1;
     return left > 0;
   }
+}
+
+function isFreePlay({ opsPerSecond, seconds }: SimulationOptions): boolean {
+  return opsPerSecond === 0 && seconds >= FREE_PLAY_SECONDS;
 }
 
 /** Estimates how many usual events cost as much as one of this run. A link can ask for 25 nodes and values of 10 MB. */

@@ -2,9 +2,11 @@ import { inWords, numberOption, UsageError } from '../../../core/util/usage.ts';
 import type { SimulationOptions } from '../../simulator/options.ts';
 import { checkNames, optionsFor, RUN_OPTIONS, readFixed } from '../../simulator/read-options.ts';
 
+export const FREE_PLAY_SECONDS = 300;
+
 /** Five nodes without random faults or clients. Messages are slow enough to be followed with the eye. */
 const PLAYGROUND =
-  'seed=18&workload=lin-kv&nodes=5&time-limit=300&rate=0&key-count=1&value-bytes=0&min-delay-ms=20&max-delay-ms=32' +
+  `seed=18&workload=lin-kv&nodes=5&time-limit=${FREE_PLAY_SECONDS}&rate=0&key-count=1&value-bytes=0&min-delay-ms=20&max-delay-ms=32` +
   '&client-delay-ms=30&sync-ms=8&checkpoint-entries=10000&nemesis=none';
 
 const PAGE_OPTIONS = ['t', 'run', 'story'];

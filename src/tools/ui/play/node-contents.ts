@@ -28,6 +28,11 @@ export function lastEntriesOf(
   }));
 }
 
+/** The index of the last entry that a node has compacted into a snapshot; 0 for none. */
+export function compactedIndexOf({ raft, diskChecker }: SimulatedHost): number {
+  return (raft?.context ?? diskChecker.durable).log.base.index;
+}
+
 /** The values of the first key at a node of the conflict store, each with its timestamp or its version vector. */
 export function valuesOf({ node }: SimulatedHost): { readonly text: string; readonly stamp: string }[] {
   const entry = node?.storeReplica?.entry('0');

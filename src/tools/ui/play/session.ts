@@ -116,16 +116,17 @@ export class PlaySession {
   /**
    * Makes moves at the next tenth of a millisecond, which keeps links short. They replace all later moves.
    * @param moves as in `--moves`, without their times: `kill:n1`
-   * @returns the session that goes on: this one, or a new one if its future had other moves
+   * @param seconds the length of the run from now on
+   * @returns the session that goes on: this one, or a new one if its future had other moves or another end
    */
-  play(moves: readonly string[]): PlaySession {
+  play(moves: readonly string[], seconds = this.options.seconds): PlaySession {
     const tenths = Math.round(this.nowMs * 10);
     const atMs = (tenths / 10 < this.nowMs ? tenths + 1 : tenths) / 10;
     const known = this.options.moves ?? [];
     const past = known.filter((move) => move.atMs <= atMs);
     const added = readMoves(moves.map((move) => `${atMs}:${move}`).join());
-    const options = { ...this.options, moves: [...past, ...added] };
-    if (past.length < known.length) return new PlaySession(options, atMs);
+    const options = { ...this.options, seconds, moves: [...past, ...added] };
+    if (past.length < known.length || seconds !== this.options.seconds) return new PlaySession(options, atMs);
     this.options = options;
     for (const move of added) this.run.add(move);
     this.advance(atMs);

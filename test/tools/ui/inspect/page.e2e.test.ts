@@ -1,5 +1,5 @@
 import { type ChildProcess, spawn, spawnSync } from 'node:child_process';
-import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
@@ -7,6 +7,7 @@ import type { Browser, Page } from 'playwright-core';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { inspectCommand } from '../../../../src/tools/cli/inspect.ts';
 import { simCommand } from '../../../../src/tools/cli/sim.ts';
+import { testCommand } from '../../../../src/tools/cli/test.ts';
 import { openLiveView } from '../../../../src/tools/ui/inspect/index.ts';
 import { findBrowser, startBrowser, watch } from '../../../support/browser.ts';
 import { runCommand, withServer } from '../../../support/command.ts';
@@ -19,6 +20,8 @@ const ACTORUM = fileURLToPath(new URL('../../../../dist/actorum.js', import.meta
 const WHOLE_PAGE = { width: 1440, height: 2600 };
 /** Long enough for a busy machine. */
 const SOON = { timeout: 60_000, interval: 30 };
+/** At this width, the smallest text of the overview of Raft is 9 px high. */
+const MIN_CHART_WIDTH = 600;
 const LIT_LEADER = '.state[data-state="raft.leader"].active';
 
 /** The minimum contrast of normal text in the Web Content Accessibility Guidelines (AA). */
@@ -78,7 +81,7 @@ describe.skipIf(executable === null)('the page, in a browser', () => {
 
   /** Starts a command with a live view. @returns the address of its page */
   function show(...args: string[]): Promise<string> {
-    const child = spawn(process.execPath, [ACTORUM, ...args], { stdio: ['ignore', 'ignore', 'pipe'] });
+    const child = spawn(process.execPath, [ACTORUM, ...args], { stdio: ['pipe', 'ignore', 'pipe'] });
     started.push(child);
     let told = '';
     return new Promise((resolve, reject) => {
@@ -206,12 +209,33 @@ describe.skipIf(executable === null)('the page, in a browser', () => {
     expect(await moment()).toBe(500);
     await page.locator('[data-do="follow"]').click();
     await expect.poll(moment, SOON).toBe(1000);
+    await page
+      .locator('input[type=file]')
+      .setInputFiles({ name: 'notes.txt', mimeType: 'text/plain', buffer: Buffer.from('milk\n') });
+    await expect.poll(() => page.textContent('.notices'), SOON).toContain('notes.txt');
     push(1000, 1500);
     await expect.poll(moment, SOON).toBe(1500);
     await view.close();
     await page.waitForSelector('[data-status="ended"]');
     expect(await moment()).toBe(1500);
     await page.close();
+  });
+
+  it('says "offline" while its server is frozen, but not while the run is quiet', async () => {
+    const [frozen, quiet] = await Promise.all([
+      show('node', '--inspect'),
+      openLiveView(0, { ...HEADER, time: 'real' }),
+    ]);
+    const [other, page] = [await browser.newPage(), await browser.newPage()];
+    await other.goto(quiet.url);
+    await page.goto(frozen);
+    await page.waitForSelector('[data-status="live"]');
+    started.at(-1)!.kill('SIGSTOP');
+    await page.waitForSelector('[data-status="offline"]');
+    await other.waitForSelector('[data-status="live"]');
+    started.at(-1)!.kill('SIGCONT');
+    await page.waitForSelector('[data-status="live"]');
+    await Promise.all([page.close(), other.close(), quiet.close()]);
   });
 
   const recordings = new Map<readonly string[], { readonly trace: string; readonly url: string }>();
@@ -332,6 +356,7 @@ describe.skipIf(executable === null)('the page, in a browser', () => {
     expect(new Set(await page.locator('.logs .conflict').allTextContents())).toEqual(new Set(['t1', 't2']));
     const leader = await page.locator('.overview [data-state="raft.leader"].active').boundingBox();
     expect(leader && leader.y + leader.height).toBeLessThan(850);
+    expect((await page.locator('.overview > svg').boundingBox())?.width).toBeGreaterThan(MIN_CHART_WIDTH);
     expect(await page.evaluate('document.documentElement.scrollWidth')).toBe(400);
 
     await page.locator('.notes button').first().click();
@@ -407,6 +432,73 @@ describe.skipIf(executable === null)('the page, in a browser', () => {
     await page.locator('[data-actor="node/idler"] button').click();
     await expectTexts('.drawing .active').toEqual([expect.stringContaining('idle')]);
     expect(seen.errors).toEqual([]);
+    await page.close();
+  });
+
+  it("shows a clicked node's chart on the first screen, and marks compacted entries", async () => {
+    const page = await browser.newPage({ viewport: { width: 1440, height: 900 } });
+    const { trace, url } = recorded();
+    await page.goto(url);
+    // In the end, n2 has installed a snapshot of all entries but one.
+    const changes = [
+      ['n1', 900],
+      ['n2', 1000],
+    ].map(([node, first]) => ({
+      kind: 'step',
+      t: 9000,
+      node,
+      actor: 'raft',
+      chart: 'raft',
+      event: { type: 'turn.ended' },
+      state: 'follower',
+      changed: { commitIndex: 1000, log: { length: 1000, terms: [[first, 9]], last: [] } },
+    }));
+    const buffer = Buffer.from(
+      readFileSync(trace, 'utf8') + changes.map((one) => JSON.stringify(one)).join('\n'),
+    );
+    await page.locator('input[type=file]').setInputFiles({ name: 'a.jsonl', mimeType: 'text/plain', buffer });
+    await expect.poll(() => page.textContent('output'), SOON).toContain('9.000');
+    await page.keyboard.press('End');
+    await expect.poll(() => page.locator('.logs tr:has-text("n2") .compacted').count(), SOON).toBe(9);
+    expect(await page.locator('.logs .compacted').count()).toBe(9);
+    await page.locator('[data-member="n2"] .name').click();
+    const box = (await page.locator('.panel:has([aria-label="actor"])').boundingBox())!;
+    expect(box.y + box.height).toBeLessThan(900);
+    expect(await page.getByLabel('actor').locator(':checked').textContent()).toBe('n2 raft');
+    await page.close();
+  });
+
+  it('opens the trace of a failed test at its failure, and the report of a failed sim has the last states', async () => {
+    const file = fileURLToPath(new URL('./third-request.mjs', import.meta.url));
+    const run = '--nodes 1 --concurrency 1 --rate 10 --time-limit 30 --store store --trace test.jsonl';
+    expect(await runCommand(testCommand, [file, ...run.split(' ')], folder)).toMatchObject({ status: 1 });
+    await runCommand(inspectCommand, ['test.jsonl', '--out', 'test.html'], folder);
+    const page = await browser.newPage({ viewport: { width: 1440, height: 900 } });
+    await page.goto(pathToFileURL(join(folder, 'test.html')).href);
+    await expect.poll(() => page.textContent('.failure'), SOON).toContain('at most two requests');
+    await expect.poll(() => page.textContent('[data-field="count"] dd'), SOON).toBe('3');
+
+    const simulated = [file, '--nodes', '1', '--seed', '1', '--report', 'sim.html'];
+    const { stdout } = await runCommand(withServer(simCommand), simulated, folder);
+    await page.goto(pathToFileURL(join(folder, 'sim.html')).href);
+    const [state] = await page.locator('h3:text("In the end") + ul li').allTextContents();
+    expect(state).toContain('n1');
+    expect(stdout.split('In the end:')[1]).toContain(state);
+    await page.close();
+  });
+
+  it('lets the Raft chart of the site scroll on a phone', async () => {
+    const fileOf = (path: string) => new URL(`../../../../${path}`, import.meta.url);
+    const styles = `img { max-width: 100% } ${readFileSync(fileOf('site/.vitepress/theme/style.css'), 'utf8')}`;
+    const image = `<img src="${fileOf('docs/charts/raft-overview.svg')}">`;
+    writeFileSync(
+      join(folder, 'site.html'),
+      `<style>${styles}</style><div class="vp-doc"><p><a>${image}</a></p></div>`,
+    );
+    const page = await browser.newPage({ viewport: { width: 400, height: 850 } });
+    await page.goto(pathToFileURL(join(folder, 'site.html')).href);
+    expect(await page.evaluate("document.querySelector('p').scrollWidth")).toBeGreaterThan(MIN_CHART_WIDTH);
+    expect(await page.evaluate('document.documentElement.scrollWidth')).toBe(400);
     await page.close();
   });
 

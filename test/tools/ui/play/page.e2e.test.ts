@@ -5,9 +5,12 @@ import { fileURLToPath } from 'node:url';
 import type { Browser, BrowserContextOptions, Page } from 'playwright-core';
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
 import { WORKLOADS } from '../../../../machines/workloads.ts';
+import { linkOf } from '../../../../src/tools/simulator/read-options.ts';
 import { createRun } from '../../../../src/tools/simulator/task.ts';
 import { readLink } from '../../../../src/tools/ui/play/link.ts';
-import { STORIES } from '../../../../src/tools/ui/play/stories/index.ts';
+import { PlaySession } from '../../../../src/tools/ui/play/session.ts';
+import { STORIES, storyNamed } from '../../../../src/tools/ui/play/stories/index.ts';
+import { clipsOf } from '../../../../src/tools/ui/play/stories/story.ts';
 import { findBrowser, startBrowser, watch } from '../../../support/browser.ts';
 import { SOAK, soakOnly } from '../../../support/more.ts';
 import { PLANTED } from './planted.ts';
@@ -191,6 +194,85 @@ describe.skipIf(executable === null)('the page, in a browser', () => {
       await says('.headline', /n1 is down\.$/);
     },
   );
+
+  it('acts on the moment that is shown, while a rewind is still under way', async () => {
+    await open('#t=60000');
+    await page.getByLabel('speed').selectOption('0');
+    await page.getByLabel('speed').blur();
+    await says('.now', /^60\.000 s$/);
+    // All in one task, so that no frame passes between them.
+    await page.evaluate(`
+      for (const _ of [1, 2]) dispatchEvent(new KeyboardEvent('keydown', { key: 'ArrowLeft' }));
+      [...document.querySelectorAll('button')].find((one) => one.textContent === 'Another future').click();`);
+    await expect.poll(() => page.url(), SOON).toContain('reseed');
+    expect(page.url()).toMatch(/,59[89]\d\d(\.\d)?:reseed:1/);
+    await says('.now', /^59\.[89]\d\d s$/);
+  });
+
+  it('checks the whole session after a rewind, returns to free play, and pauses on Space after a click', async () => {
+    await open('#moves=700:write:n1,1500:kill:n2&t=1000');
+    await button('Did I break it?').click();
+    await says('.verdict', 'keeps its guarantees');
+    expect(page.url()).toContain('1500:kill:n2');
+    await page.getByLabel('time').fill('1550');
+    await page.locator('[data-member=n2] .name').click();
+    await button('Restart').click();
+    await page.waitForSelector('[data-do="pause"]');
+    await page.keyboard.press('Space');
+    await page.waitForSelector('[data-do="play"]');
+    expect(page.url()).toMatch(/time-limit=300&.*1550:start:n2&/);
+    expect(await page.locator('.verdict').count()).toBe(0);
+  });
+
+  it('calls a question solved only after a solution, and says when it is too late for one', async () => {
+    await open('#t=0');
+    const ask = async (id: string, speed: string) => {
+      const { scenes, question } = storyNamed(id);
+      await follow(`story=${id}`);
+      await page.getByLabel('speed').selectOption(speed);
+      for (const { text } of scenes) {
+        await says('.told', text);
+        await button('Next').click();
+      }
+      await says('.told', question.hint);
+    };
+    const isStillOpen = async () => {
+      // The guide follows the game within 200 ms.
+      await page.waitForTimeout(400);
+      expect(await page.locator('.answer').count()).toBe(0);
+    };
+    await ask('survival', '0');
+    await page.getByLabel('time').fill('1000');
+    await button(/^previous event/).click();
+    await isStillOpen();
+
+    await ask('clocks', '0');
+    for (const node of ['n1', 'n2']) {
+      await page.locator(`[data-member=${node}] .name`).click();
+      await button(`Deselect ${node}`).waitFor();
+      await button('Write').click();
+    }
+    await page.getByLabel('speed').selectOption('1');
+    await button('Play').click();
+    await says('body', 'write 3: ok');
+    await isStillOpen();
+
+    for (const id of ['stale-read', 'vote']) {
+      await ask(id, '1');
+      await button('Play').click();
+      await says('.told', 'Press Again');
+      await button('Again').click();
+      await says('.told', storyNamed(id).question.hint);
+    }
+  });
+
+  it('shows the failure of a long run', async () => {
+    // The player's moves make the run fail, whatever its length.
+    const { options, fromMs } = clipsOf(storyNamed('stale-read')).at(-1)!;
+    const failing = new PlaySession(options, fromMs).play(['read:n1']).options;
+    await open(`#${linkOf({ ...failing, seconds: 61 })}&t=0`);
+    await says('.verdict', 'This run violates a guarantee');
+  });
 
   it('works by keyboard, and every control has a name', async () => {
     await open('#t=710');

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import { PlaySession } from '../../../../src/tools/ui/play/session.ts';
 import { STORIES } from '../../../../src/tools/ui/play/stories/index.ts';
-import { clipsOf, type Story } from '../../../../src/tools/ui/play/stories/story.ts';
+import { clipsOf, judgeAnswer, type Story } from '../../../../src/tools/ui/play/stories/story.ts';
 
 const MAX_SEEDS = 3000;
 
@@ -39,5 +39,22 @@ it.each(STORIES.filter(({ question }) => question.options?.includes('bug')))(
   'the question of $id cannot be solved that way without its planted bug',
   (story) => {
     expect(flawOf({ ...story, question: { ...story.question, options: '' } })).toMatch(/does not solve/);
+  },
+);
+
+it.each(STORIES)(
+  'the question of $id is open while its solution works, and is called missed otherwise',
+  (story) => {
+    const { question } = story;
+    const clip = clipsOf(story).at(-1)!;
+    for (const waitMs of [-400, -20, 0, 20, 60, 150, 400, 1200]) {
+      const waited = new PlaySession(clip.options, Math.max(0, clip.fromMs + waitMs));
+      const before = judgeAnswer(question, clip, waited);
+      expect(before, `after ${waitMs} ms without a move`).not.toBe('solved');
+      const session = waited.play(question.solution);
+      session.advance(session.nowMs + 2500, () => judgeAnswer(question, clip, session) === 'solved');
+      const allowed = waitMs < 0 || before === 'missed' ? ['missed'] : ['solved', 'missed'];
+      expect(allowed, `with the solution after ${waitMs} ms`).toContain(judgeAnswer(question, clip, session));
+    }
   },
 );

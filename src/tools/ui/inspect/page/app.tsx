@@ -5,6 +5,7 @@ import { whenDrawn } from './charts.ts';
 import { Context, RecordText } from './context.tsx';
 import { Debugger } from './debugger.tsx';
 import { Events } from './events.tsx';
+import { Evidence } from './evidence.tsx';
 import { Throttled, useMoves } from './frames.tsx';
 import { Bar } from './header.tsx';
 import { NextStepPanel } from './next-steps.tsx';
@@ -12,7 +13,15 @@ import type { Player } from './player.ts';
 import type { Recording } from './recording.ts';
 import { readFile } from './source.ts';
 import { Stage } from './stage.tsx';
-import { chosenActor, FIRST_VIEW, hasDetails, hasUserCharts, type Props, type View } from './view.ts';
+import {
+  chosenActor,
+  FIRST_VIEW,
+  hasChartOnStage,
+  hasDetails,
+  hasEvidence,
+  type Props,
+  type View,
+} from './view.ts';
 
 type AppProps = {
   readonly recording: Recording;
@@ -35,11 +44,11 @@ export function App({ recording, player, stopListening }: AppProps) {
       [recording],
     ),
   );
-  const open = (file: File) => {
-    stopListening();
-    props.setView({ node: null, actor: null });
-    void readFile(file, recording);
-  };
+  const open = (file: File) =>
+    void readFile(file, recording, () => {
+      stopListening();
+      props.setView({ node: null, actor: null });
+    });
   return (
     // biome-ignore lint/a11y/noStaticElementInteractions: a file can also be opened with the button
     <div
@@ -104,7 +113,13 @@ function Details(props: Props) {
   const isOwn = record?.kind === 'step' && record.node === chosen.node && record.actor === chosen.name;
   return (
     <>
-      {hasUserCharts(recording) ? null : <Chart {...chosen} setView={setView} />}
+      {!hasChartOnStage(props) ? (
+        <Chart {...chosen} setView={setView} />
+      ) : hasEvidence(recording) ? (
+        <div class="panel evidence">
+          <Evidence {...props} />
+        </div>
+      ) : null}
       <div class="side">
         <Context actor={chosen.actor} changed={isOwn ? Object.keys(record.changed ?? {}) : []} />
         <RecordText record={record} />

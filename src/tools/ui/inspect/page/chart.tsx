@@ -7,7 +7,7 @@ import { stateText } from './labels.ts';
 import type { SetView } from './view.ts';
 
 /** The scales at which a drawing is made to fit, and the step of the buttons. */
-const SCALES = [0.5, 1] as const;
+const SCALES = [0.8, 1] as const;
 const ZOOM = 1.3;
 /** The space around a drawing, in pixels. */
 const PADDING = 10;

@@ -1,8 +1,17 @@
 import type { NodeView, TraceWorld } from '../../../../core/trace/world.ts';
 import type { MessageInFlight } from './arrows.ts';
 import { useSize } from './frames.tsx';
-import { entriesFrom, logOf, statusesOf } from './node-status.ts';
-import { Client, MAX_BOXES, MAX_LABELS, RingLink, RingMember, RingMessage, ringOf } from './ring.tsx';
+import { entriesFrom, findUnseenEntries, logOf, statusesOf } from './node-status.ts';
+import {
+  Client,
+  MAX_BOXES,
+  MAX_LABELS,
+  RingLink,
+  RingMember,
+  RingMessage,
+  ringOf,
+  withCompacted,
+} from './ring.tsx';
 
 type ClusterProps = {
   readonly world: TraceWorld;
@@ -51,8 +60,10 @@ export function ClusterPicture({ world, nodes, flights, chosen, choose }: Cluste
 /** The terms of the last entries of a log. */
 function boxesOf(node: NodeView | undefined) {
   const first = (logOf(node)?.length ?? 0) - MAX_BOXES + 1;
-  return entriesFrom(node, first, MAX_BOXES).map(({ term, isCommitted }) => ({
+  const boxes = entriesFrom(node, first, MAX_BOXES).map(({ term, isCommitted }) => ({
     text: `t${term}`,
     isCommitted,
   }));
+  const { lastIndex, why } = findUnseenEntries(node);
+  return withCompacted(boxes, why === 'compacted' && lastIndex > 0);
 }

@@ -35,7 +35,7 @@ export function Controls(props: Props) {
           ))}
         </select>
       </label>
-      {recording.isLive ? (
+      {recording.isLive && !recording.isSilent ? (
         <button
           type="button"
           class={`now ${player.mode === 'live' ? 'on' : 'quiet'}`}

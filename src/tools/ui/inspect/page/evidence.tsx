@@ -1,7 +1,7 @@
 import type { Diagnosis } from '../../../../core/trace/format.ts';
 import { formatSeconds } from '../../../../core/util/format.ts';
 import { COLUMNS, LogGrid } from './log-grid.tsx';
-import { entriesFrom, logOf } from './node-status.ts';
+import { entriesFrom, findUnseenEntries, logOf } from './node-status.ts';
 import type { Props } from './view.ts';
 
 /** The logs of all nodes at the current moment, and the steps that led to a failure. */
@@ -34,6 +34,7 @@ function Logs({ recording, player, diagnosis }: Props & { readonly diagnosis: Di
     name,
     isDown: !node.up,
     entries: entriesFrom(node, first, COLUMNS),
+    unseen: findUnseenEntries(node),
   }));
   return (
     <section>

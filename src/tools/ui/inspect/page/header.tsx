@@ -7,10 +7,11 @@ type BarProps = { readonly recording: Recording; readonly open: (file: File) => 
 /** The command and the seed of the run, its verdict, and notes on missing records. */
 export function Bar({ recording, open }: BarProps) {
   const { header, isLive, before, missed, problems } = recording;
+  const status = !isLive ? 'ended' : recording.isSilent ? 'offline' : 'live';
   const notes = [
     ...(before > 0 ? [`${formatNumber(before)} older records were dropped to limit memory use.`] : []),
     ...(missed > 0 ? [`This page could not keep up, and skipped ${formatNumber(missed)} records.`] : []),
-    ...problems.slice(0, 3),
+    ...problems.slice(-3),
     ...(problems.length > 3 ? [`and ${problems.length - 3} more such lines`] : []),
   ];
   return (
@@ -27,8 +28,8 @@ export function Bar({ recording, open }: BarProps) {
                 seed {header.seed}
               </span>
             )}
-            <span class={`status ${isLive ? 'on' : 'quiet'}`} data-status={isLive ? 'live' : 'ended'}>
-              {isLive ? '● live' : 'recorded'}
+            <span class={`status ${status === 'live' ? 'on' : 'quiet'}`} data-status={status}>
+              {{ live: '● live', offline: '● offline', ended: 'recorded' }[status]}
             </span>
           </>
         )}
@@ -55,7 +56,7 @@ export function Bar({ recording, open }: BarProps) {
   );
 }
 
-/** The broken property of a failed simulation, and the command that replays it. */
+/** The broken property of a failed run, and the command that replays it. */
 function Failure({ recording: { world, header } }: Pick<BarProps, 'recording'>) {
   const [property, ...details] = world.verdict?.diagnosis?.summary ?? [];
   if (property === undefined) return null;
@@ -65,7 +66,7 @@ function Failure({ recording: { world, header } }: Pick<BarProps, 'recording'>) 
       <p>
         {details.join(' ')}{' '}
         <span class="quiet">
-          Replay: <code>{header?.command}</code>
+          {header?.time === 'real' ? 'Command' : 'Replay'}: <code>{header?.command}</code>
         </span>
       </p>
     </section>

@@ -1,3 +1,5 @@
+import type { UnseenEntries } from './node-status.ts';
+
 /** The Raft logs of several nodes below each other, for the live view and for the page of `actorum play`. */
 
 /** The number of entries in a row. */
@@ -11,10 +13,13 @@ export type GridEntry = {
   readonly isCommitted: boolean;
 };
 
+const UNSEEN_TITLES = { compacted: 'committed, and compacted into a snapshot', unknown: 'not recorded' };
+
 export type GridRow = {
   readonly name: string;
   readonly isDown: boolean;
   readonly entries: readonly GridEntry[];
+  readonly unseen: UnseenEntries;
 };
 
 type LogGridProps = {
@@ -29,6 +34,7 @@ type LogGridProps = {
 export function LogGrid({ rows, first, dispute }: LogGridProps) {
   const indices = Array.from({ length: COLUMNS }, (_, at) => first + at);
   const all = rows.flatMap(({ entries }) => entries);
+  const hasCompacted = rows.some(({ unseen }) => unseen.why === 'compacted' && unseen.lastIndex >= first);
   const isContradicted = ({ index, term }: GridEntry) =>
     all.some((other) => other.index === index && other.term !== term);
   return (
@@ -42,10 +48,16 @@ export function LogGrid({ rows, first, dispute }: LogGridProps) {
             </th>
           ))}
         </tr>
-        {rows.map(({ name, isDown, entries }) => (
+        {rows.map(({ name, isDown, entries, unseen }) => (
           <tr key={name} class={isDown ? 'off' : ''}>
             <th scope="row">{name}</th>
             {indices.map((index) => {
+              if (index <= unseen.lastIndex)
+                return (
+                  <td key={index} class={`slot ${unseen.why}`} title={UNSEEN_TITLES[unseen.why]}>
+                    {unseen.why === 'unknown' ? '?' : null}
+                  </td>
+                );
               const entry = entries.find((one) => one.index === index);
               const isDisputed = index === dispute?.index && dispute.nodes.includes(name);
               return (
@@ -60,7 +72,7 @@ export function LogGrid({ rows, first, dispute }: LogGridProps) {
         ))}
       </table>
       <p class="row quiet log-key">
-        {['stored', 'committed', 'conflict'].map((state) => (
+        {['stored', 'committed', 'conflict', ...(hasCompacted ? ['compacted'] : [])].map((state) => (
           <span key={state}>
             <i class={`slot ${state}`} /> {state}
           </span>

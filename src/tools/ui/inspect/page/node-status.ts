@@ -1,5 +1,5 @@
 import { greatest, range } from 'd3-array';
-import type { TracedLog } from '../../../../core/trace/bound.ts';
+import { MAX_TERMS, type TracedLog } from '../../../../core/trace/bound.ts';
 import { SERVICE_NAMES } from '../../../../core/trace/format.ts';
 import { activeIds, type NodeView, type TracedActor, type TraceWorld } from '../../../../core/trace/world.ts';
 
@@ -84,6 +84,19 @@ export function entriesFrom(node: NodeView | undefined, first: number, count: nu
     const [, term] = terms.findLast(([start]) => start <= index) ?? [];
     return term === undefined ? [] : [{ index, term, text: '', isCommitted: index <= commitIndex }];
   });
+}
+
+/** The entries up to `lastIndex`, which a node holds although their terms are not known. */
+export type UnseenEntries = { readonly lastIndex: number; readonly why: 'compacted' | 'unknown' };
+
+/** The beginning of a log for which a trace has no terms. */
+export function findUnseenEntries(node: NodeView | undefined): UnseenEntries {
+  const context = raftContextOf(node);
+  if (context === undefined) return { lastIndex: 0, why: 'unknown' };
+  // Of the other nodes, the console knows at most the length of the log.
+  const { length = Number.POSITIVE_INFINITY, terms } = (context.log ?? {}) as Partial<TracedLog>;
+  const lastIndex = (terms?.[0]?.[0] ?? length + 1) - 1;
+  return { lastIndex, why: terms !== undefined && terms.length < MAX_TERMS ? 'compacted' : 'unknown' };
 }
 
 function isCutOff(world: TraceWorld, name: string): boolean {

@@ -36,6 +36,10 @@ export function Transport({ isPaused, news, toggle, step, jump }: TransportProps
     ArrowLeft: (isShifted) => (isShifted ? jump : step)(-1),
     ArrowRight: (isShifted) => (isShifted ? jump : step)(1),
   });
+  useLayoutEffect(() => {
+    addEventListener('click', releaseFocus, true);
+    return () => removeEventListener('click', releaseFocus, true);
+  }, []);
   const button = (name: keyof typeof ICONS, title: string, act: () => void) => (
     <button type="button" title={title} aria-label={title} onClick={act}>
       <Icon name={name} />
@@ -55,6 +59,12 @@ export function Transport({ isPaused, news, toggle, step, jump }: TransportProps
   );
 }
 
+/** Space presses the button that has the focus. So only a button that was reached by keyboard keeps it. */
+function releaseFocus({ detail: clicks }: MouseEvent): void {
+  const focused = document.activeElement as HTMLElement | null;
+  if (clicks > 0 && focused?.matches('button, summary, [role=button]')) focused.blur();
+}
+
 /** Handles these keys wherever the focus is, except in fields and dialogs. */
 export function useKeys(acts: { readonly [key: string]: (isShifted: boolean) => void }): void {
   useLayoutEffect(() => {
@@ -62,7 +72,7 @@ export function useKeys(acts: { readonly [key: string]: (isShifted: boolean) => 
       const { target, key, shiftKey, ctrlKey, metaKey, altKey } = event;
       if (ctrlKey || metaKey || altKey || !Object.hasOwn(acts, key)) return;
       // Space presses the button that has the focus.
-      const own = `input, select, textarea, dialog${key === ' ' ? ', button' : ''}`;
+      const own = `select, textarea, dialog, ${key === ' ' ? 'input:not([type=range]), button' : 'input'}`;
       if (target instanceof Element && target.closest(own) !== null) return;
       acts[key]?.(shiftKey);
       event.preventDefault();

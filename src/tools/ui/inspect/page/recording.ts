@@ -37,6 +37,8 @@ export class Recording {
   missed = 0;
   /** Whether the run is still running, in real time. */
   isLive = false;
+  /** Whether the source of a live run has not been heard for seconds. */
+  isSilent = false;
   /** Whether the run has ended, and all records have arrived. */
   ended = false;
   /** The errors in the records, one sentence each. */
@@ -107,6 +109,11 @@ export class Recording {
     this.picture.add(record, this.#world);
     if (this.records.length > this.#maxRecords) this.#evict();
     this.version += 1;
+  }
+
+  setSilent(isSilent: boolean): void {
+    if (isSilent !== this.isSilent) this.version += 1;
+    this.isSilent = isSilent;
   }
 
   problem(text: string): void {

@@ -155,6 +155,11 @@ type MemberProps = {
 /** The most boxes below a node. */
 export const MAX_BOXES = 5;
 
+/** Puts one box for the compacted entries before the boxes of a log, if there is room. */
+export function withCompacted(boxes: MemberProps['boxes'], isCompacted: boolean): MemberProps['boxes'] {
+  return isCompacted && boxes.length < MAX_BOXES ? [{ text: '…', isCommitted: true }, ...boxes] : boxes;
+}
+
 /** A node with its role and the end of its log. */
 export function RingMember({ ring, status, boxes, isChosen, choose, children }: MemberProps) {
   const { name, role, text, term, isCutOff } = status;

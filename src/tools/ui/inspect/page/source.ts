@@ -1,9 +1,10 @@
-import { catchError, of, repeat, type Subscription, takeWhile } from 'rxjs';
+import { catchError, of, repeat, Subject, type Subscription, takeWhile } from 'rxjs';
 import { fromJson } from '../../../../../machines/json.ts';
 import { parseHeader, parseRecord } from '../../../../core/trace/reader.ts';
 import { type WorldJson, worldFromJson } from '../../../../core/trace/world.ts';
 import { abortable } from '../../../../core/util/abort.ts';
 import type { Recording } from './recording.ts';
+import { silences } from './silence.ts';
 
 /**
  * The sources of a recording: a server, a file, or the page itself. All of them send JSON lines: the
@@ -21,7 +22,16 @@ export function listenTo(
   const read = async (signal: AbortSignal) => {
     const response = await open(signal);
     if (!response.ok || response.body === null) return false;
-    await readAll(response.body, new LineReader(recording, 'live')).catch(() => {});
+    const reader = new LineReader(recording, 'live');
+    const chunks = new Subject<void>();
+    const watching = silences(chunks).subscribe(() => signal.aborted || recording.setSilent(true));
+    await readAll(response.body, (text) => {
+      signal.throwIfAborted();
+      chunks.next();
+      recording.setSilent(false);
+      reader.push(text);
+    }).catch(() => {});
+    watching.unsubscribe();
     if (recording.ended || signal.aborted) return true;
     recording.finish();
     return false;
@@ -35,10 +45,13 @@ export function listenTo(
     .subscribe();
 }
 
-/** Reads a trace file that the user has selected, in pieces. */
-export async function readFile(file: File, recording: Recording): Promise<void> {
-  const reader = new LineReader(recording, file.name);
-  await readAll(file.stream(), reader);
+/**
+ * Reads a trace file that the user has selected, in pieces.
+ * @param onBegin called before the file replaces the recording. A file that is no trace only adds a problem
+ */
+export async function readFile(file: File, recording: Recording, onBegin: () => void): Promise<void> {
+  const reader = new LineReader(recording, file.name, onBegin);
+  await readAll(file.stream(), (text) => reader.push(text));
   reader.end();
 }
 
@@ -49,23 +62,28 @@ export function readEmbedded(text: string, recording: Recording): void {
   reader.end();
 }
 
-async function readAll(bytes: ReadableStream<Uint8Array<ArrayBuffer>>, reader: LineReader): Promise<void> {
+async function readAll(
+  bytes: ReadableStream<Uint8Array<ArrayBuffer>>,
+  take: (text: string) => void,
+): Promise<void> {
   const stream = bytes.pipeThrough(new TextDecoderStream()).getReader();
   for (;;) {
     const { done, value } = await stream.read();
     if (done) return;
-    reader.push(value);
+    take(value);
   }
 }
 
 export class LineReader {
   readonly #recording: Recording;
   readonly #name: string;
+  readonly #onBegin: () => void;
   #rest = '';
   #number = 0;
   #isTrace = false;
 
-  constructor(recording: Recording, name: string) {
+  constructor(recording: Recording, name: string, onBegin = () => {}) {
+    this.#onBegin = onBegin;
     this.#recording = recording;
     this.#name = name;
   }
@@ -104,8 +122,9 @@ export class LineReader {
   #begin(line: string): void {
     const header = parseHeader(line);
     this.#isTrace = !('problem' in header);
-    if ('problem' in header) this.#recording.problem(`${this.#name} ${header.problem}`);
-    else this.#recording.begin(header);
+    if ('problem' in header) return this.#recording.problem(`${this.#name} ${header.problem}`);
+    this.#onBegin();
+    this.#recording.begin(header);
   }
 }
 

@@ -8,11 +8,18 @@ import { Evidence } from './evidence.tsx';
 import { Throttled, useMoves } from './frames.tsx';
 import { headlineOf } from './headline.ts';
 import { stateText } from './labels.ts';
-import { logOf } from './node-status.ts';
 import { Overview } from './overview.tsx';
 import type { Picture } from './picture.ts';
 import { Timeline } from './timeline.tsx';
-import { chosenActor, hasDetails, hasUserCharts, type Props } from './view.ts';
+import {
+  chosenActor,
+  hasChartOnStage,
+  hasDetails,
+  hasEvidence,
+  hasUserCharts,
+  isRaft,
+  type Props,
+} from './view.ts';
 
 /** A message is visible for at least this share of the player's period, so that the viewer can follow it. */
 const MIN_VISIBLE_SHARE = 0.15;
@@ -26,10 +33,8 @@ export function Stage(props: Props) {
   const { picture } = recording;
   const world = recording.worldAt(player.moment);
   if (recording.header === null) return <Welcome />;
-  const isRaft = [...recording.world.nodes.values()].some((node) => logOf(node) !== undefined);
-  const hasEvidence = isRaft || recording.world.verdict?.diagnosis !== undefined;
   // There is space for three pictures.
-  const isFull = hasUserCharts(recording) && hasDetails(props);
+  const isFull = hasChartOnStage(props) && hasDetails(props);
   return (
     <section class="stage">
       <div class="headline">
@@ -51,7 +56,7 @@ export function Stage(props: Props) {
           chosen={view.node}
           choose={(node) => setView({ node, actor: null, wantsDetails: true })}
         />
-        {hasUserCharts(recording) ? (
+        {hasChartOnStage(props) ? (
           <Throttled player={player} class="picture">
             {() => <Chart {...chosenActor(props, recording.worldAt(player.moment))} setView={setView} />}
           </Throttled>
@@ -61,12 +66,12 @@ export function Stage(props: Props) {
             {() => <Diagram {...props} />}
           </Throttled>
         ) : null}
-        {isRaft && !hasUserCharts(recording) && !hasDetails(props) ? (
+        {isRaft(recording) && !hasUserCharts(recording) && !hasDetails(props) ? (
           <Throttled player={player} class="roles">
             {() => <Roles {...props} />}
           </Throttled>
         ) : null}
-        {hasEvidence && !isFull ? (
+        {hasEvidence(recording) && !isFull ? (
           <Throttled player={player} class="evidence">
             {() => <Evidence {...props} />}
           </Throttled>

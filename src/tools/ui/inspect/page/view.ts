@@ -1,5 +1,5 @@
 import type { TraceWorld } from '../../../../core/trace/world.ts';
-import { latestUserActorOf, leaderIn, mainActorOf } from './node-status.ts';
+import { latestUserActorOf, leaderIn, logOf, mainActorOf } from './node-status.ts';
 import type { Player } from './player.ts';
 import type { Recording } from './recording.ts';
 
@@ -48,6 +48,20 @@ export function hasUserCharts({ picture }: Recording): boolean {
 /** Whether the diagram, the charts and the events are shown. */
 export function hasDetails({ recording, view }: Props): boolean {
   return view.wantsDetails ?? hasUserCharts(recording);
+}
+
+/** Whether the chart is on the first screen: that of the user, or that of the selected node. */
+export function hasChartOnStage(props: Props): boolean {
+  return hasUserCharts(props.recording) || (props.view.node !== null && hasDetails(props));
+}
+
+export function isRaft({ world }: Recording): boolean {
+  return [...world.nodes.values()].some((node) => logOf(node) !== undefined);
+}
+
+/** Whether the run has logs, or steps that led to a failure. */
+export function hasEvidence(recording: Recording): boolean {
+  return isRaft(recording) || Boolean(recording.world.verdict?.diagnosis?.steps.length);
 }
 
 /** The actor that is shown in detail, with its node; undefined when it does not live at this moment. */

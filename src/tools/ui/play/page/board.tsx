@@ -17,9 +17,10 @@ import {
   RingMember,
   RingMessage,
   ringOf,
+  withCompacted,
 } from '../../inspect/page/ring.tsx';
 import { operationText, outcomeText } from '../labels.ts';
-import { clockText, lastEntriesOf, valuesOf } from '../node-contents.ts';
+import { clockText, compactedIndexOf, lastEntriesOf, valuesOf } from '../node-contents.ts';
 import type { PlaySession } from '../session.ts';
 import { type Props, worldOf } from './view.ts';
 
@@ -71,7 +72,10 @@ export function Board(props: Props) {
               ring={ring}
               status={hasClock ? { ...status, text: clockText(session.nowMs + host.clockOffsetMs) } : status}
               boxes={[
-                ...lastEntriesOf(host, MAX_BOXES, session.seen.get(host.name)),
+                ...withCompacted(
+                  lastEntriesOf(host, MAX_BOXES, session.seen.get(host.name)),
+                  compactedIndexOf(host) > 0,
+                ),
                 ...values.slice(-MAX_BOXES),
               ]}
               isChosen={view.chosen === host.name}

@@ -7,7 +7,8 @@ import { addressOf, type Props } from './view.ts';
 declare const RAFT_SOURCES: Sources;
 
 /** The link of the session, or the code of a transition. */
-export function Dialog({ game: { session }, view: { dialog }, setView }: Props) {
+export function Dialog({ game, view: { dialog }, setView }: Props) {
+  const { session } = game;
   const ref = useRef<HTMLDialogElement>(null);
   useLayoutEffect(() => ref.current?.showModal(), []);
   const { rule, text = 'Share this moment' } = (dialog === 'share' ? null : dialog) ?? {};
@@ -19,7 +20,7 @@ export function Dialog({ game: { session }, view: { dialog }, setView }: Props) 
       </form>
       {rule === undefined ? (
         <>
-          <Copy label="This link replays everything that you did" text={addressOf(session)} />
+          <Copy label="This link replays everything that you did" text={addressOf(game)} />
           <Copy label="The same run in a terminal" text={replayCommand(session.options)} />
         </>
       ) : (

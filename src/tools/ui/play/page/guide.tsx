@@ -4,6 +4,8 @@ import type { Reading } from '../game.ts';
 import { STORIES } from '../stories/index.ts';
 import type { Props } from './view.ts';
 
+const MISSED = 'The moment for that has passed. Press Again to start again.';
+
 /** The text beside the picture: a scene of a story, or what the player can do. */
 export function Guide(props: Props) {
   const { game } = props;
@@ -66,7 +68,8 @@ export function Guide(props: Props) {
 }
 
 function Scene({ game, setView, reading }: Props & { readonly reading: Reading }) {
-  const { story, clips, index, isSolved } = reading;
+  const { story, clips, index, status } = reading;
+  const isSolved = status === 'solved';
   const { question } = story;
   const scene = story.scenes[index];
   const following = STORIES[STORIES.indexOf(story) + 1];
@@ -101,14 +104,16 @@ function Scene({ game, setView, reading }: Props & { readonly reading: Reading }
           </p>
         )}
         {scene ? null : (
-          <p class={isSolved ? 'answer' : 'quiet'}>{isSolved ? question.answer : question.hint}</p>
+          <p class={{ open: 'quiet', missed: 'bad', solved: 'answer' }[status]}>
+            {{ open: question.hint, missed: MISSED, solved: question.answer }[status]}
+          </p>
         )}
       </div>
       <div class="row">
         <button type="button" disabled={index === 0} onClick={() => go(index - 1)}>
           Back
         </button>
-        <button type="button" onClick={() => go(index)}>
+        <button type="button" class={status === 'missed' ? 'main' : ''} onClick={() => go(index)}>
           Again
         </button>
         <span class="grow" />

@@ -4,7 +4,7 @@ import type { SimulatedHost } from '../../../simulator/host.ts';
 import { COLUMNS, LogGrid } from '../../inspect/page/log-grid.tsx';
 import { Overview } from '../../inspect/page/overview.tsx';
 import { virtualTimeText } from '../labels.ts';
-import { lastEntriesOf, valuesOf } from '../node-contents.ts';
+import { compactedIndexOf, lastEntriesOf, valuesOf } from '../node-contents.ts';
 import type { PlayNote, Seen } from '../session.ts';
 import type { Props } from './view.ts';
 
@@ -95,8 +95,14 @@ export function Logs({ game, hosts }: Props & { readonly hosts: readonly Simulat
   if (hosts.some(({ node }) => node?.storeReplica)) return <Values hosts={hosts} />;
   const logs = hosts.map((host) => lastEntriesOf(host, COLUMNS, game.session.seen.get(host.name)));
   if (logs.flat().length === 0 && !hosts.some(({ raft }) => raft)) return null;
-  const first = Math.max(COLUMNS, ...logs.flat().map(({ index }) => index)) - COLUMNS + 1;
-  const rows = hosts.map(({ name, isDown }, row) => ({ name, isDown, entries: logs[row] ?? [] }));
+  const first =
+    Math.max(COLUMNS, ...hosts.map(compactedIndexOf), ...logs.flat().map(({ index }) => index)) - COLUMNS + 1;
+  const rows = hosts.map((host, row) => ({
+    name: host.name,
+    isDown: host.isDown,
+    entries: logs[row] ?? [],
+    unseen: { lastIndex: compactedIndexOf(host), why: 'compacted' } as const,
+  }));
   return (
     <section class="card">
       <h3>{hosts.length === 1 ? 'Its log' : 'The log of each node'}</h3>

@@ -46,7 +46,7 @@ function publish(): void {
   else if (dataset.traceHash !== hash) dataset.traceHash = hash;
   if (game === null || game.reading !== null || game.session.options === addressed) return;
   addressed = game.session.options;
-  history.replaceState(null, '', addressOf(game.session));
+  history.replaceState(null, '', addressOf(game));
 }
 
 open();

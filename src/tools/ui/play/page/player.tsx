@@ -33,7 +33,7 @@ export function Player({ game }: Props) {
           jump={(direction) => game.step(direction, false)}
         />
         <span class="now grow">
-          {virtualTimeText(session.nowMs)}
+          {virtualTimeText(game.shownMs)}
           {game.soughtMs === null ? '' : ' …'}
         </span>
         <select
@@ -66,7 +66,7 @@ export function Player({ game }: Props) {
         <input
           type="range"
           aria-label="time"
-          aria-valuetext={virtualTimeText(session.nowMs)}
+          aria-valuetext={virtualTimeText(game.shownMs)}
           max={furthest.run.isOver ? endMs : endMs - 1}
           value={Math.min(endMs, game.soughtMs ?? session.nowMs)}
           onPointerDown={() => game.pause()}

@@ -6,7 +6,7 @@ import type { Props } from './view.ts';
 /** How the run ends, as soon as that is known. */
 export function VerdictPanel({ game }: Props) {
   const { result, run } = game.furthest;
-  if (result === null) return null;
+  if (result === null) return <Progress game={game} />;
   const { failure, verdict, traceHash } = result;
   const diagnosis = failure === null ? null : createDiagnosis(result, [], findFailedMs(run, result));
   const headlines = verdict.headlines.map((one) => `${headlineText(one)}.`);
@@ -41,5 +41,19 @@ export function VerdictPanel({ game }: Props) {
         </button>
       )}
     </section>
+  );
+}
+
+/** Says why the end is not known yet. */
+function Progress({ game }: Pick<Props, 'game'>) {
+  const { foresight, furthest } = game;
+  if (foresight === 'none') return null;
+  const reached = `${Math.floor(furthest.nowMs / 1000)} of ${furthest.options.seconds} s`;
+  return (
+    <p class="card quiet">
+      {foresight === 'running'
+        ? `Simulating to the end, for the verdict: ${reached} …`
+        : `This run is too long to simulate ahead. Add &run=1 to the link for its verdict.`}
+    </p>
   );
 }

@@ -22,9 +22,9 @@ export function chosenHost({ game, view }: Props): SimulatedHost | undefined {
   return game.session.hosts.find(({ name }) => name === view.chosen);
 }
 
-/** The link that opens this session at its present moment. */
-export function addressOf({ options, nowMs }: PlaySession): string {
-  return `${location.href.split('#')[0]}#${linkOf(options)}&t=${Math.ceil(nowMs * 1000) / 1000}`;
+/** The link that opens this game at its present moment. */
+export function addressOf({ session: { options }, shownMs }: Game): string {
+  return `${location.href.split('#')[0]}#${linkOf(options)}&t=${Math.ceil(shownMs * 1000) / 1000}`;
 }
 
 /** The session in the form that the parts of the live view take. */

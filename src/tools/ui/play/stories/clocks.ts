@@ -4,13 +4,16 @@ import type { Story } from './story.ts';
 
 const THREE = 'n1 n2 n3';
 
-/** The latest write got its "ok", and no node holds its value. */
+/** A write got its "ok", but every node holds a value that was confirmed before this write began. */
 const hasLostLatest: Fact = ({ run, hosts }) => {
-  const latest = run.clients.recorder.events.findLast(({ f }) => f === 'write');
-  const isHeld = hosts.some(
-    (host) => host.isDown || valuesOf(host).some(({ text }) => text === String(latest?.value)),
-  );
-  return latest?.type === 'ok' && !isHeld;
+  const writes = run.clients.recorder.events.filter(({ f }) => f === 'write');
+  const placeOf = (type: string, text?: string) =>
+    writes.findIndex((one) => one.type === type && String(one.value) === text);
+  const confirmations = hosts.map((host) => placeOf('ok', valuesOf(host)[0]?.text));
+  return writes.some(({ type, value }) => {
+    const began = placeOf('invoke', String(value));
+    return type === 'ok' && confirmations.every((place) => place >= 0 && place < began);
+  });
 };
 
 /** Last-writer-wins against version vectors: see docs/clocks.md. */

@@ -52,6 +52,7 @@ export const staleRead: Story = {
     back: 3,
     options: 'bug=stale-read',
     isSolved: ({ notes }) => notes.filter(({ text }) => text.includes('read: 1”')).length > 1,
+    isMissed: (session) => !isIn('n1', 'leader')(session),
     solution: ['read:n1'],
     answer:
       'n1 says 1, after the client was told that 2 is written. This is a stale read. A leader learns that it still leads only by asking.',

@@ -28,6 +28,8 @@ export type Question = Start & {
   /** Time stands still until the reader makes a move that begins like this (default: any move). */
   readonly waitsFor?: string;
   readonly isSolved: Fact;
+  /** The moment for the solution has passed (default: never). */
+  readonly isMissed?: Fact;
   /** Moves that solve it. */
   readonly solution: readonly string[];
   readonly answer: string;
@@ -77,4 +79,20 @@ export function clipsOf(story: Story): Clip[] {
     clips.push({ options, fromMs, toMs });
   }
   return clips;
+}
+
+/** Only what happens after a question has begun answers it. A move before that changes the question itself. */
+export function judgeAnswer(
+  question: Question,
+  { options, fromMs }: Clip,
+  session: PlaySession,
+): 'open' | 'missed' | 'solved' {
+  const { moves: given = [] } = options;
+  const { moves = [] } = session.options;
+  const isIntact =
+    given.every((move, at) => move === moves[at]) && (moves[given.length]?.atMs ?? fromMs) >= fromMs;
+  if (!isIntact) return 'missed';
+  if (session.nowMs < fromMs) return 'open';
+  if (question.isSolved(session)) return 'solved';
+  return session.run.isOver || question.isMissed?.(session) ? 'missed' : 'open';
 }

@@ -46,6 +46,7 @@ export const survival: Story = {
       const name = session.leader?.name;
       return name !== undefined && isIn(name, 'leader.serving')(session) && !hasLogged(name, '2')(session);
     },
+    isMissed: (session) => session.hosts.some(({ name }) => hasCommitted(name, '2')(session)),
     solution: cutsBetween(['n2'], ['n1', 'n3', 'n4', 'n5']),
     answer:
       'Yes: the new leader has never heard of it. But the client never got an “ok”. Raft promises to keep only what it has committed.',

@@ -46,6 +46,7 @@ export const vote: Story = {
     moves: ['cut:n1:n2'],
     waitsFor: 'start',
     isSolved: ({ result }) => result?.failure?.includes('Election Safety') === true,
+    isMissed: (session) => noted('n2 refuses n3')(session) || !isIn('n3', 'candidate.vote')(session),
     solution: RESTART,
     answer:
       'n2 has voted twice, and term 1 has two leaders. They could commit different values. So a vote must be on disk before it leaves.',
