@@ -1,3 +1,5 @@
+import { listClients } from '../../core/maelstrom/protocol/definition.ts';
+import { counted } from '../../core/util/format.ts';
 import type { Prng } from '../../core/util/prng.ts';
 import { type Injection, losesMessages } from '../faults/grammar.ts';
 import { listOutages, mayReturn, Outage } from '../faults/outage.ts';
@@ -20,7 +22,7 @@ import {
 import type { Recorder } from '../workloads/recorder.ts';
 import { isReader } from '../workloads/routing.ts';
 import { excuseStopped, isLiveness } from '../workloads/user-protocol.ts';
-import { held, type Judgement, unjudged } from '../workloads/verdict.ts';
+import { held, type Judgement, limited, unjudged } from '../workloads/verdict.ts';
 import { type Headline, hasFinalReads, type Settings } from '../workloads/workload.ts';
 import type { PropertyMonitor } from './property-monitor.ts';
 
@@ -97,7 +99,16 @@ export class Recovery {
   }
 
   get judgements(): Judgement[] {
-    return [...this.#judgements.values(), ...this.#waivers];
+    return [...this.#judgements.values(), ...this.#waivers, ...this.#judgeLoad()];
+  }
+
+  /** A property may depend on how often a request is sent, so only a workload's operations are repeated. */
+  #judgeLoad(): Judgement[] {
+    const { workload, monitor, resumesLoad } = this.#run;
+    const count = monitor && workload.script && resumesLoad ? listClients(monitor.protocol).flat().length : 0;
+    if (count === 0) return [];
+    const text = `more load than ${counted(count, 'request')} in a run; to repeat requests, list them in workload: { operations }`;
+    return [limited('the load', 'sample', text)];
   }
 
   /** The servers that are down or cut off for good. */

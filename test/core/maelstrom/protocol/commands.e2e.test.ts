@@ -408,6 +408,21 @@ it.each(['three-phase-commit', 'termination', 'maekawa'])(
   },
 );
 
+it('sim says how few requests it has sent, unless a workload repeats them', async () => {
+  const hint = /Not checked:.*more load than 1 request in a run;.*\{ operations \}/s;
+  const source = readFileSync('examples/protocols/two-phase-commit.ts', 'utf8');
+  const loaded = source.replace(
+    '  requests:',
+    "  workload: { operations: [{ type: 'begin' }] },\n  requests:",
+  );
+  for (const options of ['--seed 1 --nemesis none', '--seed 1 --nemesis none --test-count 3']) {
+    expect((await sim(`${save('once.ts', source)} ${options}`)).stdout).toMatch(hint);
+    expect((await sim(`${save('loaded.ts', loaded)} ${options} --no-shrink`)).stdout).not.toContain(
+      'more load',
+    );
+  }
+});
+
 it('sim claims no goal if every run has left "assuming" before it could be watched', async () => {
   const source = readFileSync('examples/protocols/termination.ts', 'utf8');
   const file = save('leaves.ts', source.replace('within: (nodes) =>', 'assuming: (nodes) => false &&'));
