@@ -35,6 +35,7 @@ import {
   type Judgement,
   limited,
 } from '../workloads/verdict.ts';
+import { headlineText } from '../workloads/workload.ts';
 import { type Observers, openObservers } from './observers.ts';
 import type { SignalSource } from './terminal.ts';
 import { style, warnAs } from './terminal.ts';
@@ -213,7 +214,7 @@ async function perform(
   await running.start();
   printer?.stop();
   const { events } = running.recorder;
-  const history = [...events, ...describeChecker(workload, events, monitor?.stopped ?? [])];
+  const history = [...events, ...describeChecker(workload, events, monitor?.stopped ?? [], running)];
   store.writeHistory(history, part);
   if (events.length > 0) printer?.tell(running.sinceStartMs(), 'checking the history');
   const untilMs = monotonicMs() + checkBudget * 1000;
@@ -235,13 +236,18 @@ async function perform(
     interrupted.aborted,
     availability ?? null,
   );
-  const { valid, line } = conclude(judgements);
+  const { valid, line, headlines } = conclude(judgements);
   if (data !== null && (keepData || valid === false))
     printer?.say(`The data directories of the nodes are in ${data}.`);
   else if (data !== null) rmSync(data, { recursive: true, force: true });
   running.trace?.close(
     valid === true ? 'ok' : valid === false ? 'illegal' : 'unknown',
-    line,
+    valid === false
+      ? headlines
+          .map((one) => headlineText(one))
+          .reverse()
+          .join('. ')
+      : line,
     survivalOf(verdict)?.lost,
     valid === false
       ? diagnoseRealRun(line, { history: events, verdict }, workload, [

@@ -14,7 +14,7 @@ import { show } from '../histories/json.ts';
 import { readHistory } from '../histories/parse.ts';
 import { openReport, writeReport } from '../report/file.ts';
 import { HistoryRecording } from '../report/recording.ts';
-import { checkAsRecorded, isCheckerEvent } from '../workloads/checker-event.ts';
+import { checkAsRecorded } from '../workloads/checker-event.ts';
 import { WORKLOAD_NAMES, WORKLOADS } from '../workloads/index.ts';
 import { conclude, formatConclusion, judgeHistory, withConclusion } from '../workloads/verdict.ts';
 import type { CheckContext, HistoryVerdict } from '../workloads/workload.ts';
@@ -115,7 +115,7 @@ async function verify(args: readonly string[]): Promise<number> {
   const { valid, headlines, anomalies, notes = [], details } = verdict;
   const lines = headlines.map((one) => headlineText(one));
   // The checkers draw nothing at random, but readers of `actorum test --json` expect a seed.
-  const results = { valid, workload: workload.name, seed: 0, file, operations: recording.operations };
+  const results = { valid, workload: workload.name, seed: 0, file, operations: recording.countOperations() };
   const text = json
     ? JSON.stringify({ ...results, headlines: lines, anomalies, notes, ...details }, null, 2)
     : printed(
@@ -230,13 +230,10 @@ function check(history: HistoryFile, options: NonNullable<ReturnType<typeof read
   return checkAsRecorded(chosen, hasFinalReads ? withFinalRead(events) : events, context);
 }
 
-function printed(
-  file: string,
-  { operations }: HistoryRecording,
-  verdict: HistoryVerdict,
-  report: string,
-): string {
-  const { total, ok, refused, fail, info } = operations.all;
+function printed(file: string, recording: HistoryRecording, verdict: HistoryVerdict, report: string): string {
+  const { total, ok, refused, fail, info } = recording.countOperations().all;
+  const later =
+    recording.total > total ? `; ${formatNumber(recording.total - total)} more after the load` : '';
   const { anomalies, notes = [] } = verdict;
   const outcomes = Object.entries({ ok, refused, failed: fail, unknown: info }).filter(
     ([, count]) => count > 0,
@@ -246,7 +243,7 @@ function printed(
     [
       `${file}: ${counted(total, 'operation')}`,
       ...outcomes.map(([name, count]) => `${formatNumber(count)} ${name}`),
-    ].join(', '),
+    ].join(', ') + later,
     report,
     '',
     ...notes.flatMap((note) => [note, '']),
@@ -282,11 +279,11 @@ class HistoryFile {
       this.isJepsen = isJepsen;
       this.#indexes.push(event.index);
       this.#lines.push(line);
-      if (!isCheckerEvent(event)) this.recording.add(event);
+      this.recording.add(event);
       if (this.firstEvents.length < SAMPLED_EVENTS) this.firstEvents.push(event);
       yield event;
     }
-    this.showProgress(`checking ${counted(this.recording.operations.all.total, 'operation')}`);
+    this.showProgress(`checking ${counted(this.recording.total, 'operation')}`);
   }
 
   isPipe(): boolean {

@@ -163,7 +163,13 @@ function describe(file: string) {
       kind: kind === 'good' && runs.some(({ notExercised }) => notExercised?.length) ? 'fair' : kind,
       verdict,
       workload: String(all.workload),
-      lines: runs.flatMap(({ headlines }) => headlines.slice(-1).map(String)),
+      // The headlines of a run that is not valid are its failures. The last one is decisive.
+      lines: runs.flatMap(({ valid, headlines }) =>
+        headlines
+          .slice(valid === false ? 0 : -1)
+          .reverse()
+          .map(String),
+      ),
       command: String(runs[0]?.command ?? ''),
     };
   } catch {

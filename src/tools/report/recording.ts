@@ -1,7 +1,8 @@
 import { formatNumber } from '../../core/util/format.ts';
 import type { FaultBand } from '../faults/fault.ts';
-import { type HistoryEvent, hasDefiniteResult } from '../histories/history.ts';
-import { show } from '../histories/json.ts';
+import { Column } from '../histories/column.ts';
+import { type HistoryEvent, hasDefiniteResult, type Json } from '../histories/history.ts';
+import { isCheckerEvent, type RunPeriods, readPeriods } from '../workloads/checker-event.ts';
 import type { RunSource } from './source.ts';
 import type { Counts } from './summary.ts';
 
@@ -12,23 +13,71 @@ type Band = { -readonly [field in keyof FaultBand]: FaultBand[field] };
 type Tally = { -readonly [name in Exclude<keyof Counts, 'latencyMs'>]: number };
 const noCounts = (): Tally => ({ total: 0, ok: 0, refused: 0, fail: 0, info: 0 });
 
+const OUTCOMES = ['info', 'ok', 'refused', 'fail'] as const;
+
 /** What is known about a run from its history alone: the counts of all operations, and its beginning for a report. */
 export class HistoryRecording {
-  readonly operations = { all: noCounts(), byType: Object.create(null) as { [f: string]: Tally } };
   readonly #events: HistoryEvent[] = [];
+  /** For each operation: when it began, the number of its `f`, and that of its outcome. The load may end at any of them. */
+  readonly #beganMs = new Column(Float64Array);
+  readonly #types = new Column();
+  readonly #outcomes = new Column(Uint8Array);
+  readonly #typeNumbers = new Map<string, number>();
+  /** The position of each process's open operation. */
+  readonly #open = new Map<number, number>();
+  /** From the first to the last operation that is no final read. */
+  #invocations: RunPeriods['load'] = null;
+  #recorded: RunPeriods | null = null;
 
+  /** @throws HistoryError for a malformed checker event */
   add(event: HistoryEvent): void {
-    if (this.#events.length < MAX_EVENTS) this.#events.push(event);
-    const { process, type, f } = event;
-    if (process === 'nemesis') return;
-    const { all, byType } = this.operations;
-    byType[f] ??= noCounts();
-    for (const counts of [all, byType[f]]) {
-      // The outcome of an operation is unknown until it ends.
-      counts.info += type === 'invoke' ? 1 : -1;
-      counts[type === 'invoke' ? 'total' : type === 'fail' && hasDefiniteResult(event) ? 'refused' : type] +=
-        1;
+    if (isCheckerEvent(event)) {
+      this.#recorded = readPeriods(event);
+      return;
     }
+    if (this.#events.length < MAX_EVENTS) this.#events.push(event);
+    const { process, type, f, timeMs } = event;
+    if (process === 'nemesis') return;
+    if (type === 'invoke') {
+      if (!this.#typeNumbers.has(f)) this.#typeNumbers.set(f, this.#typeNumbers.size);
+      if (!f.startsWith('final_'))
+        this.#invocations = { fromMs: this.#invocations?.fromMs ?? timeMs, toMs: timeMs };
+      this.#types.push(this.#typeNumbers.get(f)!);
+      // The outcome of an operation is unknown until it ends.
+      this.#outcomes.push(OUTCOMES.indexOf('info'));
+      this.#open.set(process, this.#beganMs.push(timeMs));
+      return;
+    }
+    const position = this.#open.get(process);
+    const outcome = type === 'fail' && hasDefiniteResult(event) ? 'refused' : type;
+    if (position !== undefined) this.#outcomes.set(position, OUTCOMES.indexOf(outcome));
+    this.#open.delete(process);
+  }
+
+  /** The number of operations, also of those after the load. */
+  get total(): number {
+    return this.#beganMs.length;
+  }
+
+  get #load(): NonNullable<RunPeriods['load']> {
+    return this.#recorded?.load ?? this.#invocations ?? { fromMs: 0, toMs: 0 };
+  }
+
+  /** Counts the operations that began during the load, as the summary of a run does. */
+  countOperations(): { all: Tally; byType: { [f: string]: Tally } } {
+    const all = noCounts();
+    const byType: { [f: string]: Tally } = Object.create(null);
+    const types = [...this.#typeNumbers.keys()];
+    const { toMs } = this.#load;
+    for (let position = 0; position < this.total && this.#beganMs.get(position) <= toMs; position += 1) {
+      const f = types[this.#types.get(position)]!;
+      byType[f] ??= noCounts();
+      for (const counts of [all, byType[f]]) {
+        counts.total += 1;
+        counts[OUTCOMES[this.#outcomes.get(position)]!] += 1;
+      }
+    }
+    return { all, byType };
   }
 
   /** @param name the name of the history's file */
@@ -39,8 +88,8 @@ export class HistoryRecording {
   }: Pick<RunSource, 'workload' | 'command' | 'verdict'> & { readonly name: string }): RunSource {
     const history = this.#events;
     const begun = history.filter(({ type }) => type === 'invoke');
-    const loaded = begun.filter(({ f }) => !f.startsWith('final_'));
-    const { total } = this.operations.all;
+    const { total } = this;
+    const endMs = begun.length < total ? history.at(-1)!.timeMs : Number.POSITIVE_INFINITY;
     const part = `The verdict covers all ${formatNumber(total)} operations. Statistics and graphs cover the first ${formatNumber(begun.length)}.`;
     return {
       ...run,
@@ -49,9 +98,9 @@ export class HistoryRecording {
       seed: 0,
       nodes: [],
       facts: [['', name]],
-      load: { fromMs: loaded[0]?.timeMs ?? 0, toMs: loaded.at(-1)?.timeMs ?? 0 },
+      load: { ...this.#load, toMs: Math.min(this.#load.toMs, endMs) },
       history,
-      faults: faultsOf(history),
+      faults: this.#recorded?.faults.filter(({ fromMs }) => fromMs <= endMs) ?? faultsOf(history),
       cuts: [],
       messages: { widthMs: 1000, counts: new Map() },
       lostMessages: 0,
@@ -86,7 +135,7 @@ function faultsOf(history: readonly HistoryEvent[]): FaultBand[] {
   const bands: Band[] = [];
   let open: { readonly band: Band; readonly end: string | undefined }[] = [];
   for (const { f, value, timeMs } of events) {
-    const [fault, text] = [f.replace(/^start-/, ''), show(value ?? '')];
+    const [fault, text] = [f.replace(/^start-/, ''), describeValue(value ?? null)];
     if (ends.has(f) || /^(stop|heal$|resume$)/.test(f)) {
       // Several of our own faults of one kind can overlap, and each names its nodes again at its end.
       const ended = open.filter(({ end }) => f === 'heal' || end === f);
@@ -110,6 +159,15 @@ function faultsOf(history: readonly HistoryEvent[]): FaultBand[] {
     if (lasts) open.push({ band, end });
   }
   return bands;
+}
+
+/** The value of a fault in words, such as `isolated n1: n2 n3, n2: n1`. */
+function describeValue(value: Json): string {
+  if (value === null || typeof value !== 'object') return String(value ?? '');
+  if (Array.isArray(value)) return value.map(describeValue).join(' ');
+  return Object.entries(value)
+    .map(([name, member]) => [name, describeValue(member)].filter(Boolean).join(': '))
+    .join(', ');
 }
 
 /** Jepsen reports a kill or a pause as a map from each node to its result. */

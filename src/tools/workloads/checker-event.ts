@@ -1,32 +1,63 @@
-import type { HistoryEvent } from '../histories/history.ts';
+import type { FaultBand } from '../faults/fault.ts';
+import { HistoryError, type HistoryEvent } from '../histories/history.ts';
+import { show } from '../histories/json.ts';
+import { placeOf } from '../histories/operations.ts';
 import { excuseStopped } from './user-protocol.ts';
 import { type CheckContext, type HistoryVerdict, toBasic, type Workload } from './workload.ts';
 
 /**
- * `actorum test` requires less of some runs than the checker of their workload does. Their histories then end with an
- * event that says so, and `actorum verify` follows it.
+ * A history of `actorum test` ends with an event that has what its operations do not show: whether the run requires less
+ * than the checker of its workload does, and the periods of its load and its faults. `actorum verify` follows it.
  */
 
 const CHECKER = 'checker';
 
+/** Times are milliseconds since the run began. */
+export type RunPeriods = {
+  /** Null if the run ended before its load did. */
+  readonly load: { readonly fromMs: number; readonly toMs: number } | null;
+  readonly faults: readonly FaultBand[];
+};
+
 /**
- * The event for the end of a history; none if the usual checker applies.
+ * The event for the end of a history; none for an empty one.
  * @param stopped the nodes that have crashed for good, as their protocol allows
  */
 export function describeChecker(
   workload: Workload,
   history: readonly HistoryEvent[],
   stopped: readonly string[],
+  { load, faults }: RunPeriods,
 ): HistoryEvent[] {
-  const basic = workload.check === workload.basic?.check;
-  if (!basic && excuseStopped(workload, history, stopped) === history) return [];
-  const timeMs = history.at(-1)?.timeMs ?? 0;
-  const value = { basic, stopped: [...stopped] };
-  return [{ index: history.length, timeMs, process: 'nemesis', type: 'info', f: CHECKER, value }];
+  const last = history.at(-1);
+  if (last === undefined) return [];
+  const value = { basic: workload.check === workload.basic?.check, stopped: [...stopped], load, faults };
+  return [
+    { index: history.length, timeMs: last.timeMs, process: 'nemesis', type: 'info', f: CHECKER, value },
+  ];
 }
 
 export function isCheckerEvent({ process, f }: HistoryEvent): boolean {
   return process === 'nemesis' && f === CHECKER;
+}
+
+/**
+ * The periods in a checker event; null if it has none.
+ * @throws HistoryError if they are malformed
+ */
+export function readPeriods(event: HistoryEvent): RunPeriods | null {
+  const { load, faults } = Object(event.value);
+  if (load === undefined) return null;
+  const isLoad = load === null || (Number.isFinite(load.fromMs) && Number.isFinite(load.toMs));
+  if (isLoad && Array.isArray(faults) && faults.every(isFaultBand)) return { load, faults };
+  const problem = `is ${show(event.value)}; its "load" and "faults" must be as actorum test wrote them. Remove this event to check the history without them`;
+  throw new HistoryError(placeOf(event), 'value', problem);
+}
+
+function isFaultBand(value: unknown): value is FaultBand {
+  const { fault, nodes, text, fromMs, toMs } = Object(value);
+  const areTexts = Array.isArray(nodes) && [fault, text, ...nodes].every((one) => typeof one === 'string');
+  return areTexts && Number.isFinite(fromMs) && (toMs === null || Number.isFinite(toMs));
 }
 
 /** Checks a history as the run that has recorded it did. */

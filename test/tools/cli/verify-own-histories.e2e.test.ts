@@ -1,13 +1,14 @@
-import { mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import { mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
+import { parseHTML } from 'linkedom';
 import { afterAll, describe, expect, it } from 'vitest';
 import { verifyCommand } from '../../../src/tools/cli/verify.ts';
 import { WORKLOADS } from '../../../src/tools/workloads/index.ts';
 import { runCommand } from '../../support/command.ts';
 import { type Ran, ran } from '../processes/ran.ts';
 
-// `verify` reads every history that `test` writes, and gives the same verdict.
+// `verify` reads every history that `test` writes, and gives the same verdict and figures.
 
 const folder = mkdtempSync(join(tmpdir(), 'actorum-own-histories-'));
 symlinkSync(resolve('node_modules'), join(folder, 'node_modules'));
@@ -17,11 +18,17 @@ const BRIEF = '--nodes n1 --rate 200 --time-limit 0.3 --settle-time 0.1 --no-rep
 let latest: Promise<unknown> = Promise.resolve();
 
 /** The calls take turns, because `runCommand` replaces stdout. */
-function verify({ files, results }: Ran) {
+function verify({ files, results }: Ran, ...options: string[]) {
   const file = join(folder, 'history.jsonl');
   const verified = latest.then(async () => {
     writeFileSync(file, files.get('history.jsonl')!);
-    const { stdout, stderr } = await runCommand(verifyCommand, [file, '-w', results.workload, '--json']);
+    const { stdout, stderr } = await runCommand(verifyCommand, [
+      file,
+      '-w',
+      results.workload,
+      '--json',
+      ...options,
+    ]);
     expect(stderr).toBe('');
     return JSON.parse(stdout);
   });
@@ -37,6 +44,7 @@ async function expectSameVerdict(options: string, valid: boolean) {
   const verified = await verify(run);
   expect([run.results.valid, verified.valid], run.text).toEqual([valid, valid]);
   expect(run.results.headlines.map(withoutCost)).toEqual(expect.arrayContaining(verified.headlines));
+  expect(run.results.operations).toMatchObject(verified.operations);
   return { run, verified };
 }
 
@@ -47,6 +55,21 @@ describe.concurrent('verify agrees with test', () => {
       await expectSameVerdict(options, true);
     },
   );
+
+  it('on the figures and the faults of its report', async () => {
+    const options = '--rate 200 --time-limit 1 --nemesis pause,partition --nemesis-interval 0.2';
+    const run = await ran(options.split(' '));
+    const out = join(folder, 'report.html');
+    await verify(run, '--out', out);
+    const [tested, verified] = [run.files.get('report.html')!, readFileSync(out, 'utf8')].map((page) => {
+      const rows = [...parseHTML(page).document.querySelectorAll('tr')];
+      const isShared = (row: (typeof rows)[number]) =>
+        row.hasAttribute('data-from') || /^\s*(all|throughput|longest gap|faults)/.test(row.textContent);
+      return rows.filter(isShared).map(({ textContent }) => textContent);
+    });
+    expect(tested!.length).toBeGreaterThan(4);
+    expect(verified).toEqual(tested);
+  });
 
   it('on a history that is not valid', async () => {
     await expectSameVerdict('-w kafka --nodes n1,n2 --bin test/tools/workloads/nodes/kafka.mjs local', false);

@@ -130,6 +130,28 @@ it("ends a kill at Jepsen's start and a pause at its resume, also while a partit
     /<tr data-from="(\d+)" data-to="(\d+)"/g,
   );
   expect([...rows].map(([, from, to]) => `${from}-${to}`)).toEqual(['10-50', '15-50', '20-40', '30-60']);
+  expect(readFileSync(join(folder, 'faults.html'), 'utf8')).toContain('>n1: killed<');
+});
+
+it('counts the operations of the load, and refuses a malformed record of its period', async () => {
+  const write = (timeMs: number) =>
+    ['invoke', 'ok'].map((type) => ({ timeMs, process: 0, type, f: 'write', key: 0, value: timeMs }));
+  const historyOf = (load: object) =>
+    [
+      ...write(1),
+      ...write(2),
+      ...write(3),
+      { timeMs: 3, process: 'nemesis', type: 'info', f: 'checker', value: { load, faults: [] } },
+    ]
+      .map((event, index) => JSON.stringify({ index, ...event }))
+      .join('\n');
+  expect((await verify(historyOf({ fromMs: 0, toMs: 2 }), '-w', 'lin-kv')).stdout).toContain(
+    '2 operations, 2 ok; 1 more after the load\n',
+  );
+  expect(await verify(historyOf({ fromMs: 0 }), '-w', 'lin-kv')).toMatchObject({
+    status: 2,
+    stderr: expect.stringMatching(/line 7: .*"load" and "faults" must be/),
+  });
 });
 
 it('takes consistency models, and writes a report with the cycle and the faults', async () => {

@@ -1,4 +1,4 @@
-import { chmodSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { chmodSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
@@ -76,4 +76,27 @@ test('a nearly correct command line gets a suggestion', async () => {
   const file = program('node', '#!/bin/sh\n');
   await expect(ran([file])).rejects.toMatchObject({ hint: expect.stringContaining(`write --bin ${file}`) });
   await expect(inspectCommand(['no-such-run.jsonl'])).rejects.toThrow(/^no-such-run.jsonl does not exist$/);
+});
+
+test('a run with two failures names both in its trace and in the index', async () => {
+  const file = program(
+    'twice.mjs',
+    `#!${process.execPath}
+    import { createInterface } from 'node:readline';
+    for await (const line of createInterface({ input: process.stdin })) {
+      const { src, dest, body } = JSON.parse(line);
+      const reply = { type: body.type + '_ok', in_reply_to: body.msg_id, ...(body.echo && { echo: 'wrong' }) };
+      console.log(JSON.stringify({ src: dest, dest: src, body: reply }));
+      if (body.echo) console.log('Hello!');
+    }`,
+  );
+  const trace = join(root, 'twice.jsonl');
+  const options = '-w echo --nodes n1 --rate 100 --time-limit 0.3'.split(' ');
+  const { results, index } = await ran(['--bin', file, ...options, '--trace', trace]);
+  const verdict = readFileSync(trace, 'utf8').trim().split('\n').at(-1);
+  expect(results.headlines).toHaveLength(2);
+  for (const failure of ['wrong-echo', 'the protocol was violated']) {
+    expect(index).toContain(failure);
+    expect(verdict).toContain(failure);
+  }
 });
