@@ -236,18 +236,16 @@ async function perform(
     interrupted.aborted,
     availability ?? null,
   );
-  const { valid, line, headlines } = conclude(judgements);
+  const { valid, line: lastLine, headlines } = conclude(judgements);
+  // The headlines of a run that is not valid are its failures. The last one is decisive.
+  const failures = headlines.toReversed().map((one) => headlineText(one));
+  const line = valid === false ? failures.join('. ') : lastLine;
   if (data !== null && (keepData || valid === false))
     printer?.say(`The data directories of the nodes are in ${data}.`);
   else if (data !== null) rmSync(data, { recursive: true, force: true });
   running.trace?.close(
     valid === true ? 'ok' : valid === false ? 'illegal' : 'unknown',
-    valid === false
-      ? headlines
-          .map((one) => headlineText(one))
-          .reverse()
-          .join('. ')
-      : line,
+    line,
     survivalOf(verdict)?.lost,
     valid === false
       ? diagnoseRealRun(line, { history: events, verdict }, workload, [

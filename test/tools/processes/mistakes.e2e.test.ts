@@ -93,10 +93,9 @@ test('a run with two failures names both in its trace and in the index', async (
   const trace = join(root, 'twice.jsonl');
   const options = '-w echo --nodes n1 --rate 100 --time-limit 0.3'.split(' ');
   const { results, index } = await ran(['--bin', file, ...options, '--trace', trace]);
-  const verdict = readFileSync(trace, 'utf8').trim().split('\n').at(-1);
+  const { text, diagnosis } = JSON.parse(readFileSync(trace, 'utf8').trim().split('\n').at(-1)!);
   expect(results.headlines).toHaveLength(2);
   for (const failure of ['wrong-echo', 'the protocol was violated']) {
-    expect(index).toContain(failure);
-    expect(verdict).toContain(failure);
+    for (const shown of [index, text, diagnosis.summary[0]]) expect(shown).toContain(failure);
   }
 });
