@@ -118,6 +118,8 @@ export async function startRaft(
     return null;
   }
   const httpServer = await openRaftPorts(options, running, storage.format, code, log, closers);
+  // The only member has no other node to wait for, and its first request may need the newest format.
+  if (isOnlyMember(running)) storage.format.raise(storage.format.supported.newest);
   // Transfer leadership first, so that requests that still arrive here are forwarded to the new leader.
   // That also drains the executor, which a node that restarts still needs.
   closers.add(async () => {
@@ -287,4 +289,9 @@ function initialMembersWith(id: string, invitation: Invitation | null): readonly
 function isMember(node: NetworkNode): boolean {
   const { voters, learners } = node.status().membership;
   return voters.includes(node.id) || learners.includes(node.id);
+}
+
+function isOnlyMember(node: NetworkNode): boolean {
+  const { voters, outgoing, learners } = node.status().membership;
+  return voters.includes(node.id) && [...voters, ...outgoing, ...learners].every((id) => id === node.id);
 }

@@ -89,6 +89,9 @@ async function expectKeys({ ask }: GoldenNode): Promise<void> {
 describe.each(listFormats())('data of format %i', (format) => {
   it.each(['raft-log', 'raft-checkpoint'])('works from the directory %s', async (name) => {
     const node = await start({ dataDir: unpack(format, name), actors });
+    expect(await (await fetch(`${node.url}/metrics`)).text()).toContain(
+      `\nactorum_cluster_format ${FORMAT}\n`,
+    );
     await expectKeys(node);
     await expectActors(node);
   });

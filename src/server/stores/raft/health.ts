@@ -327,7 +327,7 @@ export class HealthMonitor {
     });
   }
 
-  #warningsOf({ id, isReachable, version, lagEntries, catchUp, disk }: MemberHealth): string[] {
+  #warningsOf({ id, isReachable, lagEntries, catchUp, disk }: MemberHealth): string[] {
     if (!isReachable) return [this.#describeSilence(id)];
     const warnings: string[] = [];
     if (this.reportOf(id)?.lacksRoomForDeletions) warnings.push(describeLackOfSpace(id));
@@ -339,8 +339,6 @@ export class HealthMonitor {
       warnings.push(
         `${id} and ${this.#deps.id} have different data, and either may have the only copy of some writes; back up both. If the other members form a majority, move the directory of one away, and restart it`,
       );
-    if (version !== this.#version)
-      warnings.push(`${id} runs version ${version}, and ${this.#deps.id} runs ${this.#version}`);
     return warnings;
   }
 
