@@ -1,7 +1,7 @@
 // npm run fixtures: writes the golden fixtures of the newest format. The tests in test/server/formats/ read them.
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
-import { cpSync, existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { cpSync, existsSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { gzipSync } from 'node:zlib';
@@ -21,52 +21,73 @@ import {
   hashMigrations,
   IDEMPOTENT,
   type Manifest,
-  readManifest,
   SCHEMA,
   startGoldenNode,
 } from '../test/server/formats/golden.ts';
 import { createJob } from '../test/server/formats/machines.ts';
 import { recordMessages } from '../test/server/formats/messages.ts';
+import { isReleased } from '../test/server/formats/released.ts';
 import { exportSample } from '../test/server/formats/sample-export.ts';
 import { hasPostgres, PostgresServer } from '../test/support/postgres.ts';
+import { storeApplication } from './fixtures/application.ts';
 import { eventually } from './interop/workspace.ts';
 
 const command = new Command('npm run fixtures --')
-  .description(`Writes ${goldenPath(FORMAT)}. Needs PostgreSQL.`)
-  .option('--overwrite-released', 'also replace the fixtures of a released version')
+  .description(`Writes ${goldenPath(FORMAT)}, unless that format is released. Needs PostgreSQL.`)
+  .option(
+    '--release <checkout>',
+    'only add the application that this built checkout stores, to the folder of its format',
+  )
   .exitOverride(({ exitCode }) => process.exit(exitCode === 0 ? 0 : 2))
   .parse();
+const { release } = command.opts();
 
-const release = existsSync(goldenPath(FORMAT)) ? readManifest(FORMAT).release : null;
-const isReleased =
-  release !== null && !readFileSync('CHANGELOG.md', 'utf8').includes(`## ${release} - unreleased`);
-if (isReleased && !command.opts().overwriteReleased)
+if (release === undefined && isReleased(FORMAT))
   command.error(
-    `format ${FORMAT} was released with ${release}, according to CHANGELOG.md. Raise FORMAT in src/core/wire/format.ts; ` +
-      'or, if that release reads everything that this code writes, add --overwrite-released',
+    `format ${FORMAT} is released, so its fixtures never change. To change the format, raise FORMAT in src/core/wire/format.ts`,
   );
+if (release !== undefined && !existsSync(join(release, 'dist/node.js')))
+  command.error(`--release is "${release}", which has no dist/node.js; run "npm ci" in that checkout`);
 if (!hasPostgres) command.error('PostgreSQL is not installed, and one of the fixtures is a dump; install it');
 
 const root = mkdtempSync(join(tmpdir(), 'actorum-fixtures-'));
 process.once('exit', () => rmSync(root, { recursive: true, force: true }));
 /** The fixtures replace the present ones only when all are written. */
 const draft = join(root, 'draft');
-mkdirSync(draft);
 const actors = { t: createJob() };
 
-await writeRaft('raft-log');
-await writeRaft('raft-checkpoint');
-for (const mode of MODES) await writeConflictStore(mode);
-await writeDump();
-archive(archivePath('export', EXPORT_VERSION), await exportSample());
-save('messages.jsonl', `${(await recordMessages()).join('\n')}\n`);
-save('fields.txt', `${listDeclaredFields().join('\n')}\n`);
-save('computed.txt', `${listComputedValues().join('\n')}\n`);
-const manifest: Manifest = { release: release ?? packageVersion(), migrations: hashMigrations() };
-save('manifest.json', `${JSON.stringify(manifest, null, 2)}\n`);
-rmSync(goldenPath(FORMAT), { recursive: true, force: true });
-cpSync(draft, goldenPath(FORMAT), { recursive: true });
-process.stdout.write(`wrote ${goldenPath(FORMAT)}\n`);
+await (release === undefined ? writeNewestFormat() : addApplication(release));
+
+async function writeNewestFormat(): Promise<void> {
+  mkdirSync(draft);
+  await writeRaft('raft-log');
+  await writeRaft('raft-checkpoint');
+  for (const mode of MODES) await writeConflictStore(mode);
+  await writeDump();
+  archive(archivePath('export', EXPORT_VERSION), await exportSample());
+  save('messages.jsonl', `${(await recordMessages()).join('\n')}\n`);
+  save('fields.txt', `${listDeclaredFields().join('\n')}\n`);
+  save('computed.txt', `${listComputedValues().join('\n')}\n`);
+  const manifest: Manifest = { release: packageVersion(), migrations: hashMigrations() };
+  save('manifest.json', `${JSON.stringify(manifest, null, 2)}\n`);
+  execFileSync(process.execPath, ['scripts/build.mjs', '--no-types']);
+  const { folder } = await storeApplication('.', mkdtempSync(join(root, 'application-')));
+  cpSync(folder, join(draft, 'application'), { recursive: true });
+  rmSync(goldenPath(FORMAT), { recursive: true, force: true });
+  publish(draft, goldenPath(FORMAT));
+}
+
+async function addApplication(checkout: string): Promise<void> {
+  const { format, folder } = await storeApplication(checkout, root);
+  const target = goldenPath(format, 'application');
+  if (existsSync(target)) command.error(`${target} exists already, and --release replaces no file`);
+  publish(folder, target);
+}
+
+function publish(folder: string, target: string): void {
+  cpSync(folder, target, { recursive: true });
+  process.stdout.write(`wrote ${target}\n`);
+}
 
 function save(file: string, content: string | Buffer): void {
   writeFileSync(join(draft, file), content);

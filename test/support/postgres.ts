@@ -40,7 +40,8 @@ export const hasPgBouncer = hasPostgres && BOUNCER !== '';
 /** Neither runs as root. */
 const USER = process.getuid?.() === 0 ? { uid: 65534, gid: 65534 } : {};
 const execute = promisify(execFile);
-const run = (program: string, ...args: string[]) => execute(join(BIN, program), args, { ...USER, cwd: '/' });
+const run = (program: string, ...args: string[]) =>
+  execute(join(BIN, program), args, { ...USER, cwd: '/', maxBuffer: Number.POSITIVE_INFINITY });
 
 function newFolder(): string {
   const folder = makeFastFolder('actorum-pg-');

@@ -7,6 +7,7 @@ import { listComputedValues } from './computed-values.ts';
 import { listDeclaredFields } from './declared-types.ts';
 import { goldenPath, hashMigrations, listVersions, readManifest } from './golden.ts';
 import { listShapes, recordMessages } from './messages.ts';
+import { readReleases } from './released.ts';
 
 const ADVICE = `format ${FORMAT} has changed. If it is released, raise FORMAT (decision 0080). Then: npm run fixtures`;
 
@@ -38,8 +39,7 @@ describe('the newest format has not changed', () => {
 });
 
 it('runs beside the previous release', () => {
-  const releases = JSON.parse(readFileSync('test/server/formats/releases.json', 'utf8'));
-  expect(PREVIOUS_FORMAT).toBe(releases.at(-1).format);
+  expect(PREVIOUS_FORMAT).toBe(readReleases().at(-1)!.format);
 });
 
 describe.each(listVersions(PREVIOUS_FORMAT, FORMAT))('format %i', (format) => {
