@@ -5,39 +5,39 @@ import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { Command, Option } from 'commander';
 import { hashFiles } from '../test/server/formats/golden.ts';
+import { readReleases } from '../test/server/formats/released.ts';
 import { freePorts } from '../test/support/ports.ts';
 import { PostgresServer } from '../test/support/postgres.ts';
 import { eventually, Workspace } from './interop/workspace.ts';
 import { Ledger, MACHINES, type Store } from './upgrade/ledger.ts';
 import { Member } from './upgrade/member.ts';
-import { packCopy } from './upgrade/successor.ts';
+import { hasCommit, packCommit, packSourceTree } from './upgrade/packages.ts';
 
 type Members = readonly [Member, Member, Member];
 
 const STORES: readonly Store[] = ['raft', 'conflict', 'postgres'];
 const IDS = ['n1', 'n2', 'n3'];
 
-const { from, to, only, control } = new Command('npm run upgrade --')
-  .description('Upgrades three nodes from one packed build to another, and checks every acknowledged write.')
-  .option('--from <tarball>', 'the older build (default: this source tree)')
-  .option('--to <tarball>', 'the newer build (default: this source tree with a made-up next format)')
+const { commit } = readReleases().at(-1)!;
+const command = new Command('npm run upgrade --')
+  .description('Upgrades three nodes from the previous release, and checks every acknowledged write.')
+  .option('--from <tarball>', `the older build (default: commit ${commit.slice(0, 8)}, the previous release)`)
+  .option('--to <tarball>', 'the newer build (default: this source tree)')
   .addOption(new Option('--only <stores...>', 'upgrade only these').choices(STORES).default(STORES))
-  .addOption(
-    new Option('--control', 'write the made-up format from the start, which must fail').conflicts('to'),
-  )
   .exitOverride(({ exitCode }) => process.exit(exitCode === 0 ? 0 : 2))
-  .parse()
-  .opts();
+  .parse();
+const { from, to, only } = command.opts();
+if (from === undefined && !hasCommit(commit))
+  command.error(
+    `Git does not have the previous release, ${commit}; run "git fetch --unshallow", or pass --from`,
+  );
 
 const root = mkdtempSync(join(tmpdir(), 'actorum-upgrade-'));
 process.once('exit', () => rmSync(root, { recursive: true, force: true, maxRetries: 5 }));
 for (const signal of ['SIGINT', 'SIGTERM']) process.once(signal, () => process.exit(1));
 
-const older = await install('older', from ?? packCopy(join(root, 'present'), 'present'));
-const newer = await install(
-  'newer',
-  to ?? packCopy(join(root, 'successor'), control ? 'ungated successor' : 'successor'),
-);
+const older = await install('older', from ?? packCommit(commit, join(root, 'previous')));
+const newer = await install('newer', to ?? packSourceTree(join(root, 'present')));
 
 for (const store of only) {
   process.stdout.write(`${store}\n`);

@@ -96,16 +96,33 @@ export class Ledger {
         await this.#write(number, 'POST', `/actors/account/${number % ACCOUNTS}`, {
           type: 'DEPOSIT',
           amount: number,
+          at: '2030-01-01T00:00:00.000Z',
+          $types: [['Date', 'at']],
         });
       await sleep(PAUSE_MS);
     }
   }
 
+  /** A keyed request is sent twice, so that a node must recognize the hash that another release has stored. */
   async #write(number: number, method: string, path: string, body: unknown): Promise<void> {
     const headers: Record<string, string> =
       this.#store === 'conflict' ? {} : { 'idempotency-key': String(number) };
+    if (method === 'POST') headers['content-type'] = 'application/vnd.actorum+json';
+    await this.#send(number, method, path, body, headers);
+    if (this.#store !== 'conflict') await this.#send(number + 1, method, path, body, headers);
+    this.acknowledged += 1;
+  }
+
+  /** @param firstAttempt selects the first node */
+  async #send(
+    firstAttempt: number,
+    method: string,
+    path: string,
+    body: unknown,
+    headers: Record<string, string>,
+  ): Promise<void> {
     const startMs = monotonicMs();
-    for (let attempt = number; ; attempt += 1) {
+    for (let attempt = firstAttempt; ; attempt += 1) {
       const url = this.#urls[attempt % this.#urls.length] + path;
       const response = await askPlainly(url, method, JSON.stringify(body), headers).catch(() => null);
       if (response?.status === 200 || response?.status === 202) break;
@@ -116,7 +133,6 @@ export class Ledger {
       );
       await sleep(PAUSE_MS);
     }
-    this.acknowledged += 1;
     this.slowestMs = Math.max(this.slowestMs, monotonicMs() - startMs);
   }
 }

@@ -3,7 +3,6 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { describe, expect, it } from 'vitest';
 import { MUTANTS } from '../../scripts/mutants.list.ts';
-import { listEdits } from '../../scripts/upgrade/successor.ts';
 
 const ROOT = fileURLToPath(new URL('../..', import.meta.url));
 const read = (file: string) => readFileSync(join(ROOT, file), 'utf8');
@@ -24,8 +23,4 @@ describe('the list of mutants', () => {
   it('gives every mutant a unique name', () => {
     expect(new Set(MUTANTS.map(({ name }) => name)).size).toBe(MUTANTS.length);
   });
-});
-
-it('the simulated next release of "npm run upgrade" has edits that match the sources', () => {
-  expect(listEdits('true').filter(([file, search]) => !read(file).includes(search))).toEqual([]);
 });
