@@ -204,7 +204,7 @@ function limitClients(
     lacksToken: (request) =>
       access.credentials.current.tokens === null ? access.hasHook() : findToken(access, request) === null,
   });
-  addAdmission(app, openResponses);
+  addAdmission(app, openResponses, limits);
   return openResponses;
 }
 

@@ -7,8 +7,10 @@ import type {
   RouteHandlerMethod,
 } from 'fastify';
 import { unavailable } from '../util/http-error.ts';
-import { LIMITS } from './limits.ts';
+import { wantsEvents } from './headers.ts';
+import { LIMITS, type Limits } from './limits.ts';
 import { type OpenResponses, READ_BYTES } from './open-responses.ts';
+import { estimateParsedBytes, MIN_COUNTED_LENGTH, ParsedBodies } from './parsed-bodies.ts';
 import { Turns } from './turns.ts';
 
 /** The hooks that bound the memory and the time of a request before it is authorized. See decision 0058. */
@@ -17,12 +19,11 @@ import { Turns } from './turns.ts';
 const CHUNK_BYTES = 512;
 /** So much of a refused body is discarded, because a client that is still sending may miss a response that closes. */
 export const DISCARDED_BYTES = 8 * 1024 * 1024;
-/** The heap that a parsed body takes, at most: for each character, and for each value. */
-const PARSED_BYTES = { character: 3, value: 48 } as const;
 
 /** Call this before any other hook or route is added. */
-export function addAdmission(app: FastifyInstance, responses: OpenResponses): void {
+export function addAdmission(app: FastifyInstance, responses: OpenResponses, limits: Limits): void {
   const turns = new Turns();
+  const parsed = new ParsedBodies(limits.parsedBytes);
   app.server.on('connection', () => turns.countConnection());
   app.addHook('onRequest', ({ raw }, reply, done) => {
     const proceed = () => {
@@ -51,8 +52,13 @@ export function addAdmission(app: FastifyInstance, responses: OpenResponses): vo
         countBody(responses, turns, countedBytes),
       ].flat() as preParsingHookHandler[];
     route.handler = function (request, reply) {
-      if (!responses.isAnonymous(request.raw)) return handler.call(this, request, reply);
-      return runAnonymous(request, reply, () => handler.call(this, request, reply));
+      const { body } = request;
+      const run = () => handler.call(this, request, reply);
+      // The handler of a stream ends only with its stream.
+      const isCounted =
+        typeof body === 'string' && body.length >= MIN_COUNTED_LENGTH && !wantsEvents(request);
+      const handle = isCounted ? () => parsed.hold(body, run) : run;
+      return responses.isAnonymous(request.raw) ? runAnonymous(request, reply, handle) : handle();
     };
     guarded.add(route.handler);
   });
@@ -122,12 +128,4 @@ function discardBody(request: IncomingMessage, responses: OpenResponses, turns: 
     if (bytes > DISCARDED_BYTES) request.socket.destroy();
     else turns.pace(request, chunk.length + CHUNK_BYTES, request.socket);
   });
-}
-
-/** A megabyte of empty objects takes twenty on the heap. */
-function estimateParsedBytes(json: string): number {
-  let values = 0;
-  for (const mark of ',:[{')
-    for (let at = json.indexOf(mark); at >= 0; at = json.indexOf(mark, at + 1)) values += 1;
-  return PARSED_BYTES.character * json.length + PARSED_BYTES.value * values;
 }

@@ -13,6 +13,8 @@ export type Limits = {
    * exceeded, the slowest clients are evicted.
    */
   readonly inFlightBytes: number;
+  /** The maximum memory of the parsed values in the bodies of open requests. Further requests get 429. */
+  readonly parsedBytes: number;
   /** The maximum number of requests per second from one IP address. Further requests get 429. */
   readonly requestsPerSecond: number;
   /** While etcd's watches wait for capacity in `inFlightBytes`, a client that reads nothing for this long is disconnected. */
@@ -43,6 +45,7 @@ export const LIMITS: Limits = {
   etcdRequestBytes: 1.5 * 1024 * 1024,
   openRequests: 10_000,
   inFlightBytes: Math.min(128 * 1024 * 1024, HEAP_LIMIT_BYTES / 4),
+  parsedBytes: HEAP_LIMIT_BYTES / 4,
   requestsPerSecond: Number.POSITIVE_INFINITY,
   stalledMs: 5000,
   streams: 10_000,

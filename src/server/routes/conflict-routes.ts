@@ -2,6 +2,7 @@ import type { FastifyReply, FastifyRequest } from 'fastify';
 import type { VersionVector } from '../../../machines/clocks/version-vector.ts';
 import type { StoreOperation } from '../../../machines/conflict-store/operations.ts';
 import { ERROR } from '../../../machines/error-codes.ts';
+import { jsonList, jsonObject, toJson } from '../../../machines/json.ts';
 import { read } from '../../../machines/register/versions.ts';
 import type { ClockToken } from '../../../machines/session/token.ts';
 import { SESSION } from '../../client/wire/sessions.ts';
@@ -25,6 +26,7 @@ import { addRegisterRoute, type Register } from './register-route.ts';
 /** The `/kv` routes of the leaderless conflict store. Each node serves them from its local state. */
 
 const PREFIX = '/kv/';
+const JSON_TYPE = 'application/json; charset=utf-8';
 /** The longest time that a request waits for a node to meet its peers. */
 const MEETING_MS = 1500;
 /** How long a write waits for its copies. With `Actorum-Timeout-Ms`, it leaves a part of that time for the response. */
@@ -124,19 +126,24 @@ function checkHeaders({ mode }: ConflictNode, request: FastifyRequest): void {
   if (method !== 'PUT' && method !== 'DELETE') throw notSupported('only PUT and DELETE take Actorum-Context');
 }
 
-async function readKey(node: ConflictNode, key: string, { reply }: Call) {
+async function readKey(node: ConflictNode, key: string, { reply }: Call): Promise<string> {
+  const found = await whenDurable(node, key, findValue(node, key));
+  if (typeof found !== 'string') throw found;
+  reply.type(JSON_TYPE);
+  return found;
+}
+
+/** Returns a key's response as text, or its 404. Parsed, a waiting value could take twenty times as much memory. */
+function findValue(node: ConflictNode, key: string): string | Error {
   if (node.mode === 'vv') {
     const siblings = readSiblings(node, key);
-    if (siblings.values.length === 0) checkCompleteness(node);
-    await whenDurable(node, key, siblings);
-    if (siblings.values.length === 0) throw keyMissing(key, { context: siblings.context });
-    return siblings;
+    if (siblings.values.length > 0) return JSON.stringify(siblings);
+    checkCompleteness(node);
+    return keyMissing(key, { context: siblings.context });
   }
   const entry = node.entry(key);
   if (entry === null) checkCompleteness(node);
-  await whenDurable(node, key, entry);
-  if (entry === null || entry.deleted) throw keyMissing(key);
-  return reply.type('application/json').send(JSON.stringify(entry.value));
+  return entry === null || entry.deleted ? keyMissing(key) : JSON.stringify(entry.value);
 }
 
 function writeKey(node: ConflictNode, key: string, call: Call) {
@@ -163,7 +170,7 @@ async function deleteKey(node: ConflictNode, key: string, call: Call) {
   return { ...(await deleted), remaining };
 }
 
-function listKeys(node: ConflictNode, prefix: string, { request }: Call) {
+function listKeys(node: ConflictNode, prefix: string, { request, reply }: Call) {
   const { limit, after } = parsePage(request);
   const selection = parseFlag(parseQuery(request, QUERIES.conflictKeys).conflicts, 'conflicts')
     ? 'conflicts'
@@ -184,8 +191,13 @@ function listKeys(node: ConflictNode, prefix: string, { request }: Call) {
         yield { key, ...siblings };
     }
   }
-  const { items, hasMore } = takePage(all(), limit, (item) => JSON.stringify(item).length);
-  return whenDurable(node, prefix, { items, next: hasMore ? items.at(-1)?.key : null });
+  function* texts() {
+    for (const item of all()) yield { key: item.key, text: toJson(item) };
+  }
+  const { items, hasMore } = takePage(texts(), limit, ({ text }) => text.length);
+  const next = toJson(hasMore ? items.at(-1)?.key : null);
+  reply.type(JSON_TYPE);
+  return whenDurable(node, prefix, jsonObject({ items: jsonList(items.map(({ text }) => text)), next }));
 }
 
 /**

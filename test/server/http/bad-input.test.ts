@@ -1,6 +1,6 @@
 import { once } from 'node:events';
 import { connect } from 'node:net';
-import { afterEach, describe, expect, it } from 'vitest';
+import { afterEach, describe, expect, it, vi } from 'vitest';
 import { createRateLimit } from '../../../src/server/http/access.ts';
 import { startServer, type TestServer } from '../test-server.ts';
 
@@ -46,6 +46,25 @@ describe('the HTTP interface under bad input', () => {
       status: 400,
       body: { text: expect.stringContaining('percent-encode') },
     });
+  });
+
+  it('limits the memory of parsed bodies, however short their text is', async () => {
+    server = await startServer({ limits: { parsedBytes: 1_000_000 } });
+    const request = server.node.request.bind(server.node);
+    const waiting: (() => void)[] = [];
+    const spy = vi.spyOn(server.node, 'request').mockImplementation(async (...given) => {
+      await new Promise<void>((resolve) => waiting.push(resolve));
+      return request(...given);
+    });
+    const put = async (value: unknown) =>
+      (await fetch(`${server.url}/kv/a`, { method: 'PUT', body: JSON.stringify(value) })).status;
+    const table = Array.from({ length: 20_000 }, () => []);
+    const open = [put(table), put(table), put('x'.repeat(900_000)), put(table.slice(0, 100))];
+    await vi.waitFor(() => expect(waiting).toHaveLength(4), 60_000);
+    expect(await put(table)).toBe(429);
+    spy.mockRestore();
+    for (const resolve of waiting) resolve();
+    expect([...(await Promise.all(open)), await put(table)]).toEqual([200, 200, 200, 200, 200]);
   });
 
   it('refuses a body that is too large, with and without its length', async () => {

@@ -11,6 +11,7 @@ import type { Result } from '../../../../machines/requests/events.ts';
 import type { SnapshotReader, StateChange } from '../../runtime/ports.ts';
 import { runToEnd, type Sliced } from '../../util/sliced.ts';
 import { Origins } from './origins.ts';
+import { ReadBudget, TOO_MANY_READS } from './read-budget.ts';
 import type { StateItems } from './state-items.ts';
 import type { StateMachine } from './state-machine.ts';
 
@@ -102,12 +103,18 @@ export class ReplicatedState<Machine extends StateMachine = StateMachine> {
     );
     const { stateMachine } = this;
     const results: Result[] = [];
+    const { maxReadBytes } = stateMachine;
+    const budget = maxReadBytes === undefined || reads.length === 1 ? null : new ReadBudget(maxReadBytes);
     for (const read of reads) {
       const { origin, number, op, bytes = 0 } = read;
       const outcome = isAdminOperation(op)
         ? membersReply(context, op, this.#appliedIndex)
-        : stateMachine.read(op, read);
-      if (outcome !== null) results.push({ origin, number, index: this.revision, outcome, capacity: bytes });
+        : budget?.isSpent
+          ? TOO_MANY_READS
+          : stateMachine.read(op, read);
+      if (outcome === null) continue;
+      budget?.count(outcome);
+      results.push({ origin, number, index: this.revision, outcome, capacity: bytes });
     }
     return results;
   }

@@ -70,6 +70,8 @@ export interface StateMachine {
    * the log, because a small write changes an item that holds dozens of keys.
    */
   readonly changedBytes?: number;
+  /** The most memory for the parsed values of reads that are served together. Further reads get error 11. */
+  readonly maxReadBytes?: number;
 
   /** Writes all buffered changes to `items`. Raft calls this between two entries, as a checkpoint begins. */
   flush?(): void;

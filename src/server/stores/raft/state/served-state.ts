@@ -61,6 +61,7 @@ export const HASHED_PREFIXES = [
 
 /** The read cache's share of a small heap. Parsed values can take eight times the size that it counts. */
 const CACHE_HEAP_SHARE = 1 / 32;
+const READS_HEAP_SHARE = 1 / 4;
 
 const NO_ACTORS_ERROR = {
   type: 'error',
@@ -100,6 +101,7 @@ export class ServedState implements CheckableStateMachine {
   readonly keys: KeyStore;
   readonly keyTable: KeyTable;
   readonly hashedPrefixes = HASHED_PREFIXES;
+  readonly maxReadBytes: number;
   readonly actorTables: ActorTables;
   idempotency: IdempotencyRecords;
   /** The hooks into the durable-actor runtime; null if this node runs no durable actors. */
@@ -115,6 +117,7 @@ export class ServedState implements CheckableStateMachine {
   constructor(options: ServedStateOptions = {}, steps?: Subject<ActorStep>) {
     const { historyBytes = HISTORY_BYTES, heapBytes = Number.POSITIVE_INFINITY } = options;
     this.items = new StateItems(Math.min(CACHE_CHARACTERS, Math.ceil(CACHE_HEAP_SHARE * heapBytes)));
+    this.maxReadBytes = READS_HEAP_SHARE * heapBytes;
     this.#restoreStatus = readRestoreStatus(this.items);
     this.actorTables = new ActorTables(this.items);
     this.idempotency = new IdempotencyRecords(this.items);
