@@ -1,11 +1,15 @@
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
+import fc from 'fast-check';
 import { createMachine } from 'xstate';
 import { checkout } from '../../examples/checkout.ts';
 import { catalogue } from '../../machines/index.ts';
 import { type ChartModel, modelOf, withInner } from '../../src/core/runtime/introspection/model.ts';
+import { printable } from '../../src/core/util/html/markup.ts';
+import { formatStatePath } from '../../src/core/util/state-paths.ts';
 import { caption, diagramOf } from '../../src/tools/ui/charts/formats/mermaid.ts';
 import { overviewOf } from '../../src/tools/ui/charts/overview.ts';
+import { awkwardName } from '../../test/support/awkward-names.ts';
 import { findBrowser, NO_BROWSER, startBrowser } from '../../test/support/browser.ts';
 import { player } from '../../test/tools/ui/charts/player.ts';
 import type { Recipe } from './workspace.ts';
@@ -22,6 +26,12 @@ const NAMES = [
   '2nd',
   's2nd',
   'été',
+  'as',
+  'accTitle',
+  'constructor',
+  'redirection',
+  'LR',
+  'Loading...',
 ];
 const EVENTS = [
   'a:b;c#d',
@@ -35,7 +45,14 @@ const EVENTS = [
   'set direction LR',
   '[[fork]]',
   '$$x$$',
+  'Pay\nnow',
+  'ZAHLUNG_ÜBER_FÄLLIG_',
+  '[a](b) ~~c~~',
+  '1. first',
+  '- item',
 ];
+
+const AWKWARD = [...new Set(fc.sample(awkwardName, { seed: 1, numRuns: 60 }))];
 
 /** Charts with the structures and names that Mermaid treats specially. */
 const DIFFICULT: { readonly [id: string]: object } = {
@@ -53,7 +70,16 @@ const DIFFICULT: { readonly [id: string]: object } = {
   names: {
     initial: 'state',
     states: Object.fromEntries(
-      NAMES.map((name, i) => [name, { on: { [`go${i}`]: NAMES.at(i - 1), [`stay${i}`]: name } }]),
+      NAMES.map((name, i) => [
+        name,
+        { on: { [`go${i}`]: formatStatePath([NAMES.at(i - 1)!]), [`stay${i}`]: formatStatePath([name]) } },
+      ]),
+    ),
+  },
+  awkward: {
+    initial: AWKWARD[0],
+    states: Object.fromEntries(
+      AWKWARD.map((name, i) => [name, { on: { [name]: formatStatePath([AWKWARD.at(i - 1)!]) } }]),
     ),
   },
   regions: {
@@ -96,17 +122,17 @@ type Drawing = { readonly titles: readonly string[]; readonly texts: readonly st
 /** The states and transitions that a drawing lacks. Each drawn text counts for only one of them. */
 function findMissing({ root, states }: ChartModel, drawing: Drawing): string[] {
   const missing: string[] = [];
-  const titles = [...drawing.titles];
+  const unspaced = (text: string) => printable(text).replace(/\s/g, '');
+  const titles = drawing.titles.map((title) => unspaced(title ?? ''));
   for (const { key } of states.filter(({ type }) => type !== 'history')) {
-    if (titles.includes(key)) titles.splice(titles.indexOf(key), 1);
+    if (titles.includes(unspaced(key))) titles.splice(titles.indexOf(unspaced(key)), 1);
     else missing.push(`the state ${key}`);
   }
-  const unspaced = (text: string) => text.replace(/\s/g, '');
-  let unused = unspaced(drawing.texts.join('|'));
+  let unused = unspaced(drawing.texts.join('¦'));
   const captions = withInner(root).flatMap(({ transitions }) => transitions.map(caption));
   for (const text of captions.sort((a, b) => b.length - a.length)) {
     if (!unused.includes(unspaced(text))) missing.push(`the transition ${text}`);
-    unused = unused.replace(unspaced(text), '|');
+    unused = unused.replace(unspaced(text), '¦');
   }
   return missing;
 }

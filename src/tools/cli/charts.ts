@@ -126,7 +126,7 @@ async function subjectsIn(path: string): Promise<readonly Subject[]> {
 function withUniqueNames(subjects: readonly Subject[]): Subject[] {
   const taken = new Set<string>();
   return subjects.map((subject) => {
-    const name = String(subject.name).replace(/[\\/:*?"<>|]/g, '-');
+    const name = String(subject.name).replace(/[\\/:*?"<>|\p{Cc}]/gu, '-');
     let unique = name;
     for (let copy = 2; taken.has(unique); copy += 1) unique = `${name}-${copy}`;
     taken.add(unique);

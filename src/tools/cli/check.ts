@@ -8,6 +8,7 @@ import { isProtocol, loadUnderTest } from '../../core/maelstrom/protocol/load.ts
 import { stepWithStockXState } from '../../core/runtime/step.ts';
 import type { TraceRecord } from '../../core/trace/format.ts';
 import { counted, formatNumber } from '../../core/util/format.ts';
+import { quote, quoteSpecifier } from '../../core/util/javascript.ts';
 import { commandLine, shellQuote } from '../../core/util/shell.ts';
 import { inWords, numberOption, UsageError, writing } from '../../core/util/usage.ts';
 import type { ConsistencyModel } from '../histories/index.ts';
@@ -437,7 +438,7 @@ async function checkProtocol(
   printDetail(options, `${path}: ${text}\n`);
   const code = (test: string) => ({
     imports: [],
-    from: `import protocol from '${pathFrom(test, path)}';`,
+    from: `import protocol from ${pathFrom(test, path)};`,
     model: 'protocol',
     options: settings,
   });
@@ -509,18 +510,18 @@ async function subjectsIn(
         bounds: (model as Model).bounds ?? '',
         code: (test) => ({
           imports: [],
-          from: `import ${name === 'default' ? 'example' : `{ ${name} }`} from '${pathFrom(test, path)}';`,
-          model: name === 'default' ? 'example' : name,
+          from: `import ${name === 'default' ? 'example' : `{ ${/^[\w$]+$/.test(name) && !/^\d/.test(name) ? name : quote(name)} as example }`} from ${pathFrom(test, path)};`,
+          model: 'example',
         }),
       },
     ],
   }));
 }
 
-/** The path by which a file imports another one. */
+/** The string literal by which a file imports another one. */
 function pathFrom(file: string, imported: string): string {
   const path = relative(dirname(file), imported).split(sep).join('/');
-  return path.startsWith('.') ? path : `./${path}`;
+  return quoteSpecifier(path.startsWith('../') ? path : `./${path}`);
 }
 
 /** Compares fields, because the module has its own copy of this package. */

@@ -113,6 +113,9 @@ export type TestSubject = {
   readonly from: string | null;
 };
 
+/** This key in JSON. In JavaScript, it would set the prototype. */
+const PROTO_KEY = /([{,])"__proto__":/g;
+
 /**
  * Returns the source of a Vitest test that fails until the system is fixed. If a finite trace violates the property,
  * the test replays it. Otherwise it checks the whole system again.
@@ -124,7 +127,9 @@ export function formatRegressionTest(
 ): string {
   const isReplayable = result.trace.length > 0 && result.cycle === undefined;
   const imported = [...subject.imports, isReplayable ? 'replay' : 'check'].join(', ');
-  const steps = result.trace.map((step) => `    ${jsonText(step)},`);
+  const steps = result.trace.map(
+    (step) => `    ${jsonText(step).replaceAll(PROTO_KEY, '$1["__proto__"]:')},`,
+  );
   const options = subject.options === undefined ? '' : `, ${JSON.stringify(subject.options)}`;
   const body = isReplayable
     ? `  const steps = [\n${steps.join('\n')}\n  ];\n  expect(replay(${subject.model}, steps${options})).toBeNull();`

@@ -63,6 +63,12 @@ describe('actorum check', () => {
     expect(text).not.toContain('--test FILE');
   });
 
+  it('saves a test that imports a module with any name', async () => {
+    const test = file('quoted.ts');
+    await run(file("O'Brien.ts", ORDER), '--test', test);
+    expect(readFileSync(test, 'utf8')).toContain(`from "./O'Brien.ts";`);
+  });
+
   it('finds no bug after the fix that the page describes', async () => {
     const { code, text } = await run(file('fixed.ts', FIXED));
     expect(text).toContain('all properties hold');

@@ -44,3 +44,8 @@ export const NOTHING_DECLARED: Declarations = {
   guards: {},
   actions: {},
 };
+
+/** Looks up a text by a user's name, which may be that of an inherited field, such as `constructor`. */
+export function findOwn(texts: { readonly [name: string]: string }, name: string): string | undefined {
+  return Object.hasOwn(texts, name) ? texts[name] : undefined;
+}

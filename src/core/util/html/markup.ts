@@ -1,10 +1,22 @@
+/** Replaces the characters that XML has no escape for: a control character by its symbol, such as ␛, and others by U+FFFD. */
+export function printable(text: string): string {
+  return text.replace(/[^\t\n\r -\ud7ff\ue000-\ufffd\u{10000}-\u{10ffff}]/gu, (character) =>
+    character < ' ' ? String.fromCharCode(0x2400 + character.charCodeAt(0)) : '\ufffd',
+  );
+}
+
 /** Escapes text for HTML and SVG. */
 export function escaped(text: string): string {
-  return text
+  return printable(text)
     .replaceAll('&', '&amp;')
     .replaceAll('<', '&lt;')
     .replaceAll('>', '&gt;')
     .replaceAll('"', '&quot;');
+}
+
+/** Escapes the value of an attribute. There, XML would read a tab or a line break as a space. */
+export function escapedAttribute(text: string): string {
+  return escaped(text).replace(/[\t\n\r]/g, (space) => `&#${space.charCodeAt(0)};`);
 }
 
 /** Attributes with the value null are left out. */

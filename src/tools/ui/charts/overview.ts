@@ -1,3 +1,4 @@
+import { findOwn } from '../../../core/runtime/introspection/declarations.ts';
 import {
   type ChartModel,
   type OverviewWords,
@@ -32,7 +33,7 @@ export function overviewOf(chart: ChartModel): ChartModel {
   function reduced(state: StateModel): StateModel {
     return {
       ...state,
-      description: meanings[state.path] ?? '',
+      description: findOwn(meanings, state.path) ?? '',
       tags: [],
       invoked: [],
       entry: [],
@@ -127,7 +128,7 @@ function labelOf(
     event === null ||
     source.transitions.some((other) => other.event === event && other.targetIds.join() !== targetIds.join());
   const name = event ?? 'always';
-  const plain = words[`${name} [${guard}]`] ?? words[name];
+  const plain = words[`${name} [${guard}]`] ?? findOwn(words, name);
   return { ...(isDecisive ? { guard, index } : { guard: null, index: 0 }), words: plain };
 }
 

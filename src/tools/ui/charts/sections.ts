@@ -1,4 +1,5 @@
 import type { Field, Payload } from '../../../core/runtime/introspection/declarations.ts';
+import { findOwn } from '../../../core/runtime/introspection/declarations.ts';
 import { baseName } from '../../../core/runtime/introspection/labels.ts';
 import {
   type ChartModel,
@@ -133,7 +134,7 @@ function guards({ guards, declared }: ChartModel, all: readonly StateModel[]): S
     head: ['Guard', 'Meaning', 'Asked'],
     rows: guards.map((name) => [
       code(name),
-      declared.guards[name] ?? '',
+      findOwn(declared.guards, name) ?? '',
       uses(all, ({ guard }) => guard !== null && baseName(guard) === name),
     ]),
   };
@@ -151,7 +152,12 @@ function actions({ actions, declared }: ChartModel, all: readonly StateModel[]):
         ...all.filter(({ exit }) => has(exit, name)).map((state) => `on leaving ${placeOf(state)}`),
         uses(all, (transition) => has(transition.actions, name)),
       ];
-      return [code(name), kind, declared.actions[name] ?? '', done.filter((use) => use !== '').join('; ')];
+      return [
+        code(name),
+        kind,
+        findOwn(declared.actions, name) ?? '',
+        done.filter((use) => use !== '').join('; '),
+      ];
     }),
   };
 }

@@ -4,7 +4,7 @@ import {
   type TransitionModel,
   withInner,
 } from '../../../../core/runtime/introspection/model.ts';
-import { escaped } from '../../../../core/util/html/markup.ts';
+import { escaped, escapedAttribute } from '../../../../core/util/html/markup.ts';
 import { parseStatePath } from '../../../../core/util/state-paths.ts';
 import type { Arrow } from './arrows.ts';
 import { anyOf, dotOf } from './arrows.ts';
@@ -92,7 +92,7 @@ function stateOf(scene: Scene, state: StateModel): string {
     border.push(`<rect class="ring" ${rectOf(ring)} rx="6"/>`);
   }
   return [
-    `<g class="${kinds.join(' ')}" data-state="${escaped(state.id)}">`,
+    `<g class="${kinds.join(' ')}" data-state="${escapedAttribute(state.id)}">`,
     ...border,
     textOf(scene, state),
     '</g>',
@@ -128,7 +128,7 @@ function beginningOf({ rects, lines }: Scene, state: StateModel): string {
     parts.push(`<rect class="any" ${rectOf(any)} rx="12"/>`);
     parts.push(`<text x="${x}" y="${y}" text-anchor="middle">any state</text>`);
   }
-  return `<g class="beginning" data-inside="${escaped(state.id)}">\n${parts.join('\n')}\n</g>`;
+  return `<g class="beginning" data-inside="${escapedAttribute(state.id)}">\n${parts.join('\n')}\n</g>`;
 }
 
 function arrowOf(scene: Scene, { source, lines, transitions, label }: Arrow): string {
@@ -136,7 +136,7 @@ function arrowOf(scene: Scene, { source, lines, transitions, label }: Arrow): st
   const box = { ...at, width: label.width, height: label.height };
   const targets = lines.map(({ to }) => to).join(' ');
   return [
-    `<g class="arrow" data-from="${escaped(source.id)}" data-to="${escaped(targets)}" data-event="${eventsOf(transitions)}">`,
+    `<g class="arrow" data-from="${escapedAttribute(source.id)}" data-to="${escapedAttribute(targets)}" data-event="${eventsOf(transitions)}">`,
     ...lines.map(({ id }) => wayOf(outside(scene.lines.get(id) ?? [], box))),
     `<rect class="label" ${rectOf(box)} rx="5"/>`,
     ...contentOf(label, at, source.id),
@@ -150,13 +150,15 @@ function contentOf({ placed }: BoxContent, at: Point, source: string): string[] 
       lineOf(line, at.x + x + line.indent, at.y + y + (index + 0.78) * LINE_HEIGHT),
     );
     if (transitions.length === 0) return lines.join('');
-    return `<g class="transition" data-from="${escaped(source)}" data-event="${eventsOf(transitions)}">${lines.join('')}</g>`;
+    return `<g class="transition" data-from="${escapedAttribute(source)}" data-event="${eventsOf(transitions)}">${lines.join('')}</g>`;
   });
 }
 
 /** @param anchor `end` right-aligns the line, so that it never extends beyond `x`, even in a wider font */
 function lineOf({ spans, width }: TextLine, x: number, y: number, anchor: 'start' | 'end' = 'start'): string {
-  const pieces = spans.map(({ role, text }: TextSpan) => `<tspan class="${role}">${escaped(text)}</tspan>`);
+  const pieces = spans.map(
+    ({ role, text }: TextSpan) => `<tspan class="${role}">${escaped(text.replace(/\s/g, ' '))}</tspan>`,
+  );
   const end = anchor === 'end' ? ' text-anchor="end"' : '';
   return `<text x="${n(x)}" y="${n(y)}"${end} textLength="${n(width)}" lengthAdjust="spacingAndGlyphs">${pieces.join('')}</text>`;
 }

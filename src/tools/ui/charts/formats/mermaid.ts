@@ -4,6 +4,7 @@ import {
   type TransitionModel,
   withInner,
 } from '../../../../core/runtime/introspection/model.ts';
+import { printable } from '../../../../core/util/html/markup.ts';
 import { formatStatePath, parseStatePath } from '../../../../core/util/state-paths.ts';
 import { fileForEach } from './format.ts';
 
@@ -23,9 +24,9 @@ export const mermaid = fileForEach(
 /** The longest line in a box, in characters, because Mermaid does not wrap lines there. */
 const BOX_WIDTH = 46;
 
-/** Names that Mermaid would interpret as commands, or that it or this file gives to additional boxes. */
+/** The keywords of Mermaid's lexer, and the names that it or this file gives to additional boxes. */
 const RESERVED =
-  /^(?:state|note|class|classdef|style|scale|default|click|href|direction|hide|end|start|root|any)$/i;
+  /^(?:state|statediagram|as|note|class|classdef|style|scale|default|click|href|acctitle|accdescr|.*direction|hide|end|start|root|any)$/i;
 
 export function diagramOf({ title, root, states }: ChartModel): string {
   // Mermaid separates regions only inside a state, and an arrow to the whole machine needs one to end at.
@@ -46,14 +47,7 @@ export function diagramOf({ title, root, states }: ChartModel): string {
   const hasSiblings = new Set(nested.map(({ path }) => parentOf(path))).size < nested.length;
   const declarations =
     across.length > 0 || hasSiblings ? [] : nested.reverse().map(({ path }) => `  ${idOf(path)}`);
-  const lines = [
-    '---',
-    `title: ${JSON.stringify(title)}`,
-    '---',
-    'stateDiagram-v2',
-    ...declarations,
-    ...inner,
-  ];
+  const lines = ['---', `title: ${quoteTitle(title)}`, '---', 'stateDiagram-v2', ...declarations, ...inner];
   return `${[...lines, ...across.map((arrow) => `  ${arrow.text}`)].join('\n')}\n`;
 }
 
@@ -176,15 +170,40 @@ function idOf(path: string): string {
   if (path === '') return 'machine_';
   const parts = parseStatePath(path).map((key) => {
     const part = key
-      .replace(/[\W_]/g, (mark) => `_${mark.charCodeAt(0).toString(16)}_`)
+      .replace(/[\W_]/g, (mark) => `_${mark.charCodeAt(0).toString(16).replace(/^\D/, '0$&')}_`)
       .replace(/^(?=s*[\d_])/, 's');
-    return RESERVED.test(part) ? `${part}_` : part;
+    // Mermaid keeps states in plain objects.
+    return RESERVED.test(part) || part in Object.prototype ? `${part}_` : part;
   });
   return parts.join('_');
 }
 
-/** Escapes the characters that Mermaid would interpret as its own syntax, HTML, Markdown or a formula. */
+/** A string of YAML. Mermaid looks for HTML and entities even there, and YAML forbids some characters that JSON allows. */
+function quoteTitle(title: string): string {
+  const toEscape = (mark: string) => `\\u${mark.charCodeAt(0).toString(16).padStart(4, '0')}`;
+  return `"${printable(title).replace(/["\\<#%\p{Cc}\u2028\u2029\ufeff]/gu, toEscape)}"`;
+}
+
+/** What Mermaid would interpret as its own syntax, HTML, Markdown or a formula. */
+const SPECIAL = new RegExp(
+  [
+    /[:;#"<>{}\\&%$`*~|\t\u2028\u2029]/,
+    // Only between ASCII letters and digits does an underscore never begin or end an emphasis.
+    /(?<![a-z\d]_*)_+|_+(?!_*[a-z\d])/,
+    /\[(?=\[)|(?<=\])\(|(?<=direction)\s/,
+    // Lists and rules, and spaces that would indent code or leave a line empty.
+    /^[-+=\s]|(?<=^\d+)[.)]/,
+  ]
+    .map(({ source }) => source)
+    .join('|'),
+  'gi',
+);
+
+/** Escapes a text for a box or an arrow. */
 function label(text: string): string {
-  const special = /[:;#"<>{}\\&%$`*]|\b_+|\[(?=\[)|(?<=direction)\s/gi;
-  return text.replace(special, (marks) => [...marks].map((mark) => `#${mark.charCodeAt(0)};`).join(''));
+  const toEntities = (marks: string) => [...marks].map((mark) => `#${mark.charCodeAt(0)};`).join('');
+  return printable(text)
+    .split(/\r\n?|\n/)
+    .map((line) => line.replace(SPECIAL, toEntities))
+    .join('<br>');
 }

@@ -1,5 +1,6 @@
 import { guardText } from '../../../../core/runtime/introspection/labels.ts';
 import type { ChartModel } from '../../../../core/runtime/introspection/model.ts';
+import { formatKey, quote } from '../../../../core/util/javascript.ts';
 import { isFields } from '../../../../core/wire/values.ts';
 import { fileForEach } from './format.ts';
 
@@ -47,7 +48,7 @@ export const machine = createMachine(
 }
 
 function section(field: string, names: readonly string[], bodyOf: (name: string) => string): string {
-  const lines = [...new Set(names)].map((name) => `\n      ${keyOf(name)}: ${bodyOf(name)},`);
+  const lines = [...new Set(names)].map((name) => `\n      ${formatKey(name)}: ${bodyOf(name)},`);
   return lines.length === 0 ? '' : `\n    ${field}: {${lines.join('')}\n    },`;
 }
 
@@ -280,27 +281,16 @@ function listNames(root: StateConfig) {
 
 /** Formats a JSON value as JavaScript source. */
 function literal(value: unknown, indent: string): string {
-  if (typeof value === 'string') return quoted(value);
+  if (typeof value === 'string') return quote(value);
   if (value === null || typeof value !== 'object') return String(value);
   const inner = `${indent}  `;
   const parts = Array.isArray(value)
     ? value.map((part) => literal(part, inner))
-    : Object.entries(value).map(([key, part]) => `${keyOf(key)}: ${literal(part, inner)}`);
+    : Object.entries(value).map(([key, part]) => `${formatKey(key)}: ${literal(part, inner)}`);
   const [open, close] = Array.isArray(value) ? ['[', ']'] : ['{', '}'];
   if (parts.length === 0) return open + close;
   const line = parts.join(', ');
   const isShort = Array.isArray(value) && line.length + indent.length < 90 && !line.includes('\n');
   if (isShort) return `[${line}]`;
   return `${open}\n${parts.map((part) => `${inner}${part},\n`).join('')}${indent}${close}`;
-}
-
-function keyOf(name: string): string {
-  // As a plain key, this name would set the prototype.
-  if (name === '__proto__') return `[${quoted(name)}]`;
-  return /^[A-Za-z_$][\w$]*$/.test(name) ? name : quoted(name);
-}
-
-function quoted(text: string): string {
-  const json = JSON.stringify(text);
-  return text.includes("'") ? json : `'${json.slice(1, -1).replaceAll('\\"', '"')}'`;
 }
