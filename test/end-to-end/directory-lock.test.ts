@@ -1,6 +1,6 @@
 import { spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { beforeEach, expect, it, onTestFinished } from 'vitest';
@@ -79,7 +79,7 @@ it.each([0, 100, 8192])(
 );
 
 it.runIf(process.platform === 'linux')(
-  'waits for a running node of format 24, but not a dead one',
+  'excludes a running node of format 24, and is visible to one',
   async () => {
     const began = readFileSync('/proc/self/stat', 'utf8').split(') ').at(-1)!.split(' ')[19];
     const boot = readFileSync('/proc/sys/kernel/random/boot_id', 'utf8').trim();
@@ -92,7 +92,11 @@ it.runIf(process.platform === 'linux')(
     await expect(lockDirectory(directory)).rejects.toThrow(`in use by process ${process.pid}`);
     for (const fields of [{ began: '0' }, { boot: 'earlier' }]) {
       mark(fields);
-      await (await lockDirectory(directory))();
+      const release = await lockDirectory(directory);
+      const written = JSON.parse(readFileSync(join(directory, 'holder.1'), 'utf8'));
+      await release();
+      expect(written).toMatchObject({ pid: process.pid, boot, began });
+      expect(existsSync(join(directory, 'holder.1'))).toBe(false);
     }
   },
 );

@@ -20,7 +20,7 @@ export function copyAsAfterCrash(directory: string, copy: string): void {
 function readTree(directory: string): Tree {
   const tree: Tree = new Map();
   for (const entry of readdirSync(directory, { withFileTypes: true })) {
-    if (/^\.lock-holder|^lock\.mdb$/.test(entry.name)) continue;
+    if (/holder|^lock\.mdb$/.test(entry.name)) continue;
     const path = join(directory, entry.name);
     try {
       tree.set(entry.name, entry.isDirectory() ? readTree(path) : readFileSync(path));

@@ -1,17 +1,8 @@
-import {
-  accessSync,
-  appendFileSync,
-  constants,
-  fstatSync,
-  readdirSync,
-  readFileSync,
-  rmSync,
-  statSync,
-} from 'node:fs';
+import { accessSync, appendFileSync, constants, fstatSync, readdirSync, rmSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import type { RootDatabase } from 'lmdb';
-import { fromJson } from '../../../../machines/json.ts';
 import { StorageError } from '../storage-error.ts';
+import { excludeFormat24, findFormat24Holder } from './format-24-holder.ts';
 import { checkLmdbFile } from './lmdb-file.ts';
 
 /**
@@ -37,12 +28,14 @@ export async function acquireLock(directory: string): Promise<() => Promise<void
     const transaction = opened.useReadTransaction();
     // LMDB takes the number of slots from the size of the file, so a damaged one can have several.
     if (listReaders(opened).length > 1) throw new Error('another process has a slot, too');
+    const admitFormat24 = excludeFormat24(directory);
     return () => {
+      admitFormat24();
       transaction.done();
       return opened.close();
     };
   } catch (error) {
-    // Another process has taken the slot since it was seen free.
+    // Another process may have taken the slot since it was seen free.
     const [holder] = listReaders(opened);
     await opened.close();
     throw holder === undefined ? error : createInUseError(holder);
@@ -53,7 +46,7 @@ export async function acquireLock(directory: string): Promise<() => Promise<void
 export async function readLockHolder(directory: string): Promise<number | null> {
   // No node can have locked a read-only copy.
   if (orNull(() => accessSync(join(directory, LOCK_FILE), constants.W_OK)) === null)
-    return findHolderOfFormat24(directory);
+    return findFormat24Holder(directory);
   const opened = await openUnlessHeld(directory);
   return typeof opened === 'number' ? opened : opened.close().then(() => null);
 }
@@ -64,8 +57,7 @@ async function openUnlessHeld(directory: string): Promise<RootDatabase | number>
   const [path, lockPath] = [join(directory, DATABASE_FILE), join(directory, LOCK_FILE)];
   const lockFile = statSync(lockPath, { throwIfNoEntry: false });
   // A process loses its lock when it closes any descriptor of the file, so it must not open the file twice.
-  const known =
-    lockFile !== undefined && isOpenHere(lockFile) ? process.pid : findHolderOfFormat24(directory);
+  const known = lockFile !== undefined && isOpenHere(lockFile) ? process.pid : findFormat24Holder(directory);
   if (known !== null) return known;
   // LMDB maps this file. On a full disk, the first write to a page without a block would end the process.
   if (!lockFile?.size) appendFileSync(lockPath, '\0', { mode: 0o600 });
@@ -92,25 +84,6 @@ function isOpenHere({ dev, ino }: { readonly dev: number; readonly ino: number }
     const file = orNull(() => fstatSync(Number(descriptor)));
     return file?.ino === ino && file.dev === dev;
   });
-}
-
-/**
- * A release that writes format 24 may still run on the directory during an upgrade. It takes no lock, and names itself
- * in a file `holder.N`, with its start time from proc(5).
- */
-function findHolderOfFormat24(directory: string): number | null {
-  const read = (path: string) => readFileSync(path, 'utf8').trim();
-  const readRunning = (name: string) => {
-    const { pid, boot, began } = fromJson(read(join(directory, name))) as { [field: string]: unknown };
-    const fields = read(`/proc/${Number(pid)}/stat`)
-      .split(') ')
-      .at(-1)!
-      .split(' ');
-    const isSame = fields[19] === began && boot === read('/proc/sys/kernel/random/boot_id');
-    return isSame && fields[0] !== 'Z' ? Number(pid) : null;
-  };
-  const names = readdirSync(directory).filter((name) => /^holder\.\d+$/.test(name));
-  return names.map((name) => orNull(() => readRunning(name))).find((pid) => pid !== null) ?? null;
 }
 
 function orNull<T>(read: () => T): T | null {
