@@ -37,7 +37,13 @@ it('a snapshot takes few large chunks when the connection for large messages is 
     const storage = await new Promise<OpenedDisk>((resolve) => {
       volatileStorage().open(id, voters, (opened) => resolve(opened as OpenedDisk));
     });
-    const settings = { checkpointEntries: 10, trailingEntries: 0, retainedBytes: 0, backlogShare: 0 };
+    const settings = {
+      bootstrap: 'majority',
+      checkpointEntries: 10,
+      trailingEntries: 0,
+      retainedBytes: 0,
+      backlogShare: 0,
+    } as const;
     const node = new NetworkNode({
       ...codeOf(),
       id,
