@@ -17,7 +17,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        script: [soak, "soak:actors", mutants, interop]
+        script: [soak, "soak:actors", mutants, interop, upgrade]
     container:
       image: node:24-bookworm
       options: --init --shm-size=2g
@@ -25,6 +25,8 @@ jobs:
       - uses: actions/checkout@v5
         with:
           persist-credentials: false
+          # The tests compare this commit with earlier releases.
+          fetch-depth: 0
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - run: .ci/install-programs
       - if: matrix.script == 'interop'

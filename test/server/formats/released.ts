@@ -84,6 +84,10 @@ function readChecksums(root: string): Map<string, string> {
 
 /** Returns nothing without Git, outside a repository, and for a commit that a shallow clone lacks. */
 function git(root: string, ...args: string[]): string {
-  const { status, stdout } = spawnSync('git', args, { cwd: root, encoding: 'utf8', maxBuffer: 2 ** 28 });
+  const { status, stdout } = spawnSync('git', ['-c', 'core.fileMode=false', ...args], {
+    cwd: root,
+    encoding: 'utf8',
+    maxBuffer: 2 ** 28,
+  });
   return status === 0 ? stdout : '';
 }
