@@ -346,17 +346,11 @@ export class Database {
   }
 
   async #checkServer(): Promise<void> {
-    const names = [
-      'server_version_num',
-      'server_encoding',
-      'synchronous_commit',
-      'fsync',
-      'transaction_read_only',
-    ];
+    const names = ['server_version_num', 'server_encoding', 'fsync', 'transaction_read_only'];
     const rows = await this.read<{ value: string }>('select current_setting(unnest($1::text[])) as value', [
       names,
     ]);
-    const [number, encoding, synchronous, fsync, isReadOnly] = rows.map(({ value }) => value);
+    const [number, encoding, fsync, isReadOnly] = rows.map(({ value }) => value);
     const major = Math.floor(Number(number) / 10_000);
     if (major < OLDEST_SERVER)
       throw this.#refusal(`it runs PostgreSQL ${major}`, `use ${OLDEST_SERVER} or later`);
@@ -364,12 +358,8 @@ export class Database {
       throw this.#refusal(`its encoding is ${encoding}`, "create a database with ENCODING 'UTF8'");
     if (isReadOnly === 'on')
       throw this.#refusal('it is read-only', 'connect to the primary instead of a standby');
-    const { warn } = this.#options.log;
-    if (synchronous === 'off')
-      warn(
-        `${this.title} has synchronous_commit=off, which loses commits in a crash; this worker turns it on for its own`,
-      );
-    if (fsync === 'off') warn(`${this.title} has fsync=off, so a power failure can corrupt it; turn it on`);
+    if (fsync === 'off')
+      this.#options.log.warn(`${this.title} has fsync=off, so a power failure can corrupt it; turn it on`);
   }
 
   /** @throws UsageError if this program cannot open the format of the store */

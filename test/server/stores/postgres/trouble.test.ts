@@ -357,7 +357,9 @@ describe.skipIf(!hasPostgres)('operational failures', () => {
     const proxy = await DatabaseProxy.start(server.port);
     const log = captured();
     const node = await worker({ store: proxy.url, logLevel: 'warn', leaseMs: 2000 });
-    expect(log.join()).toContain('synchronous_commit=off');
+    expect(await connected(server.url, 'actorum').query('show synchronous_commit')).toEqual([
+      { synchronous_commit: 'on' },
+    ]);
     const read = () => fetch(`${node.url}/actors/register/a`);
     await node.send('register', 'a', write('kept'));
     const earlier = await server.copy(false);
