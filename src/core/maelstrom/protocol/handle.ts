@@ -101,7 +101,7 @@ export function handle(...handleArguments: unknown[]): unknown {
     throw new TypeError(
       `handle() got ${typeof handler}; it takes a function such as ({ context, event }) => changes`,
     );
-  return enqueueActions(({ context, event, enqueue }, params) => {
+  const action = enqueueActions(({ context, event, enqueue }, params) => {
     if (type !== undefined) assertEvent(event, type);
     const send = (dest: Destination, body: unknown) => {
       for (const sent of toSendEvents(dest, body)) enqueue.emit(sent);
@@ -121,4 +121,6 @@ export function handle(...handleArguments: unknown[]): unknown {
       );
     enqueue.assign(() => changes);
   });
+  // Diagrams take their label from the source of the function.
+  return Object.assign(action, { handler });
 }

@@ -18,7 +18,7 @@ const LONGEST = 40;
  */
 export function actionText(written: unknown): string {
   if (typeof written !== 'function') return namedText(written);
-  const { type, assignment, event, to, src, id, actorRef, sendId } = written as Made;
+  const { type, assignment, event, to, src, id, actorRef, sendId, handler, collect } = written as Made;
   const what = (value: unknown) => (typeof value === 'string' ? ` ${value}` : '');
   const sent = what(fieldText(event, 'type'));
   switch (type) {
@@ -44,7 +44,7 @@ export function actionText(written: unknown): string {
     case 'xstate.log':
       return 'log';
     case 'xstate.enqueueActions':
-      return 'several actions';
+      return sentText(handler ?? collect) ?? (handler ? 'handle' : 'several actions');
     default:
       return functionText(written as Made) ?? 'inline action';
   }
@@ -69,7 +69,10 @@ export function guardText(written: unknown): string {
  */
 function fieldText(written: unknown, field: string): string | undefined {
   if (typeof written !== 'function') return typeof written === 'string' ? written : Object(written)[field];
-  const source = String(written);
+  return literalsIn(String(written), field);
+}
+
+function literalsIn(source: string, field: string): string | undefined {
   const found = [...source.matchAll(new RegExp(`\\b${field}:\\s*(['"\`])(.*?)\\1`, 'g'))].map((match) => {
     const start = source.slice(0, match.index);
     return { text: match[2], depth: start.split('{').length - start.split('}').length };
@@ -77,6 +80,32 @@ function fieldText(written: unknown, field: string): string | undefined {
   // Keep only the matches with the fewest enclosing braces, because the others belong to nested objects.
   const outermost = found.filter(({ depth }) => found.every((other) => other.depth >= depth));
   return [...new Set(outermost.map(({ text }) => text))].join(' or ') || undefined;
+}
+
+/** A string, a comment, a bracket or a name in source code. */
+const TOKEN = /(['"`])(?:\\.|(?!\1).)*\1|\/\/[^\n]*|\/\*.*?\*\/|[()[\]{}]|[\w$]+/gs;
+
+/**
+ * Lists the calls of `send` and `reply` in a function's source, such as `send added, reply add_ok`. A type is shown if
+ * the call has it as a literal. Returns null if there is no such call.
+ */
+function sentText(made: unknown): string | null {
+  // Module loaders turn the call of an imported function into `(0, module.send)(…)`.
+  const source = String(made).replace(/\(0,\s*[\w$]+\.([\w$]+)\)/g, '$1');
+  const texts = new Set<string>();
+  const open: { verb: string | undefined; start: number }[] = [];
+  let name = '';
+  for (const { 0: token, index } of source.matchAll(TOKEN)) {
+    // A bundler may number a name, as in `send2`.
+    if ('([{'.includes(token))
+      open.push({ verb: token === '(' ? /^(send|reply)\d*$/.exec(name)?.[1] : undefined, start: index });
+    else if (')]}'.includes(token)) {
+      const { verb, start } = open.pop() ?? {};
+      if (verb) texts.add(`${verb} ${literalsIn(source.slice(start, index), 'type') ?? ''}`.trim());
+    }
+    name = token;
+  }
+  return [...texts].join(', ') || null;
 }
 
 /** Returns the label of a named action or guard: its name, followed by its params if they are constant. */

@@ -1,7 +1,16 @@
 import { fileURLToPath } from 'node:url';
 import { describe, expect, it } from 'vitest';
-import { type AnyStateMachine, assign, createMachine, fromPromise, raise, setup } from 'xstate';
+import {
+  type AnyStateMachine,
+  assign,
+  createMachine,
+  enqueueActions,
+  fromPromise,
+  raise,
+  setup,
+} from 'xstate';
 import { loadModule } from '../../../../src/core/host/load-module.ts';
+import { handle, send } from '../../../../src/core/maelstrom/protocol/index.ts';
 import { machinesIn } from '../../../../src/core/runtime/introspection/machines.ts';
 import { modelOf, type StateModel } from '../../../../src/core/runtime/introspection/model.ts';
 import { drawChart } from '../../../../src/tools/ui/charts/draw/index.ts';
@@ -70,6 +79,26 @@ describe('a drawing has readable labels for', () => {
     expect(stateOf(player, 'playback.playing').entry).toEqual([
       "track({as: 'play'})",
       "performance.mark('playing')",
+    ]);
+  });
+
+  it('the messages that a function sends', () => {
+    const entry = [
+      handle(({ context, send, reply }) => {
+        // It doesn't send(here, { type: 'comment' }).
+        send(context.peers, { entry: { type: 'nested' }, type: 'added', text: 'a ) b' });
+        reply(context.isFull ? { type: 'error', code: 11 } : { type: 'add_ok' });
+        return { last: { type: 'stored' } };
+      }),
+      handle(({ context, send }) => send('n1', context.body)),
+      handle(() => ({ count: 1 })),
+      enqueueActions(({ enqueue }) => enqueue(send('n1', { type: 'ping' }))),
+    ];
+    expect(modelOf({ machine: createMachine({ entry } as never) }).root.entry).toEqual([
+      'send added, reply error or add_ok',
+      'send',
+      'handle',
+      'send ping',
     ]);
   });
 
