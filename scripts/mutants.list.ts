@@ -1249,7 +1249,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: 'reduction: a timer overtakes an older one',
     file: 'src/tools/model-check/protocol/zone.ts',
-    search: 'other < fired ? 1 : 0',
+    search: 'other < fired ? -1 : 0',
     replace: '0',
     test: 'test/tools/model-check/protocol/reductions.test.ts',
     title: '',
@@ -1413,9 +1413,9 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'liveness: a component misses the cycles of its children',
-    file: 'src/tools/model-check/liveness.ts',
-    search: 'Math.min(lowLink[parent.id]!, lowLink[id]!)',
-    replace: 'lowLink[parent.id]!',
+    file: 'src/tools/search/components.ts',
+    search: 'Math.min(path[top + 2]!, low)',
+    replace: 'path[top + 2]!',
     test: 'test/tools/model-check/liveness.test.ts',
     title: '',
   },

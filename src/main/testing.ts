@@ -92,6 +92,7 @@ export {
   objectionTo,
   type PartialModel,
   type Paths,
+  type ProtocolModel,
   pathsOf,
   type RealPath,
   type RealStep,

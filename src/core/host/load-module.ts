@@ -3,8 +3,9 @@ import { createRequire } from 'node:module';
 import { dirname, extname, isAbsolute, relative, resolve } from 'node:path';
 import { setTimeout } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
-import { MODULE_MACHINES, watchMachines } from '../runtime/introspection/machines.ts';
+import { MODULE_MACHINES } from '../runtime/introspection/machines.ts';
 import { isUsageError, UsageError } from '../util/usage.ts';
+import { watchMachines } from '../xstate/watch-machines.ts';
 import { mayHaveOwnLoader } from './launcher.ts';
 import { isUsersFile } from './package.ts';
 

@@ -21,7 +21,8 @@ export type ResolvedAction = Parameters<AnyActorScope['actionExecutor']>[0];
 type Fields = Pick<AnyActor, 'id' | 'sessionId' | 'systemId' | 'logic'> & {
   readonly system: { _set(id: string, actor: object): void; _unregister(actor: object): void };
   readonly options: { id?: string; input?: unknown };
-  readonly mailbox: { _process(event: AnyEventObject): void; _current: unknown };
+  readonly _deferred: unknown[];
+  mailbox: { _process(event: AnyEventObject): void; _current: unknown };
   readonly observers: Set<unknown>;
   readonly eventListeners: Map<string, Set<unknown>>;
   readonly _parent: unknown;
@@ -135,22 +136,23 @@ export function interceptSystem<A>(
 
 /** Saves the state of an actor, and returns a function that restores it, even after the actor has stopped. */
 export function saveActor(actor: object): () => void {
-  const { _snapshot, _processingStatus, mailbox, observers, eventListeners, systemId } = fieldsOf(actor);
+  const fields = fieldsOf(actor);
+  const { _snapshot, _processingStatus, mailbox, observers, eventListeners, systemId } = fields;
   const subscribers = [...observers];
-  const listeners = Array.from(eventListeners, ([type, own]) => [type, [...own]] as const);
+  const listeners = [...eventListeners].map(([type, own]) => [type, [...own]] as const);
   // A node removes ended children from this object in place.
   const children =
     Object.keys(_snapshot.children ?? {}).length > 0 ? { ...Object(_snapshot.children) } : null;
   return () => {
+    fields._snapshot = children === null ? _snapshot : { ..._snapshot, children: { ...children } };
+    fields._processingStatus = _processingStatus;
+    fields._deferred.length = 0;
+    fields.mailbox = mailbox;
     mailbox._current = null;
-    Object.assign(actor, {
-      _snapshot: children === null ? _snapshot : { ..._snapshot, children: { ...children } },
-      _processingStatus,
-      _deferred: [],
-      mailbox,
-      observers: new Set(subscribers),
-      eventListeners: new Map(listeners.map(([type, own]) => [type, new Set(own)])),
-    });
+    if (observers.size > 0) observers.clear();
+    if (eventListeners.size > 0) eventListeners.clear();
+    for (const subscriber of subscribers) observers.add(subscriber);
+    for (const [type, own] of listeners) eventListeners.set(type, new Set(own));
     if (systemId !== undefined && _processingStatus === RUNNING) register(actor, systemId);
   };
 }

@@ -1,4 +1,11 @@
-import type { AnyActorScope, AnyMachineSnapshot, AnyStateMachine, AnyStateNode, EventObject } from 'xstate';
+import {
+  type AnyActorScope,
+  type AnyMachineSnapshot,
+  type AnyStateMachine,
+  type AnyStateNode,
+  type EventObject,
+  spawnChild,
+} from 'xstate';
 
 /**
  * The private fields of XState's machines, snapshots and built-in actions. XState does not promise to keep them, so
@@ -153,4 +160,35 @@ export function bypassCache(state: AnyStateNode, types: RegExp): void {
     next.call(types.test(event.type) ? Object.create(state) : state, snapshot, event),
   );
   for (const inner of Object.values(state.states)) bypassCache(inner, types);
+}
+
+/** Enters the states of a snapshot from any copy of the machine. It starts their timers and invocations, and runs no entry action. */
+export function resume(
+  machine: AnyStateMachine,
+  from: AnyMachineSnapshot,
+  event: EventObject,
+  scope: AnyActorScope,
+): AnyMachineSnapshot {
+  const historyValue = mapHistory(from as never, ({ id }) => statesById(machine).get(id)!);
+  const snapshot = machine.resolveState({ value: from.value, context: from.context, historyValue });
+  const actions = activeNodes(snapshot)
+    .toSorted((a, b) => a.order - b.order)
+    .flatMap(({ entry, invoke }) => [
+      ...entry.filter((action) => Object(action).event?.type?.startsWith('xstate.after.')),
+      ...invoke.map((one) => spawnChild(one.src, { ...one, syncSnapshot: Boolean(one.onSnapshot) } as never)),
+    ]);
+  const once = Object.create(machine);
+  once.getTransitionData = () => delete once.getTransitionData && [{ source: machine.root, actions }];
+  return snapshot.status === 'active'
+    ? machine.transition({ ...snapshot, machine: once }, event, scope)
+    : snapshot;
+}
+
+/** Returns a built-in action, such as an `assign`, that also shows the executor a name and its parameters. */
+export function announce(type: string, action: BuiltIn): BuiltIn {
+  const resolve: BuiltIn['resolve'] = (scope, snapshot, info, params, ...rest) => {
+    scope.actionExecutor({ type, info, params, exec: undefined } as never);
+    return action.resolve(scope, snapshot, info, params, ...rest);
+  };
+  return Object.assign(() => {}, action, { resolve });
 }

@@ -1,4 +1,5 @@
-import { least, min } from 'd3-array';
+import { group, least, min } from 'd3-array';
+import { ComponentFinder } from '../search/components.ts';
 import type { Model, Property, World } from './model.ts';
 import type { TraceStep, Violation } from './result.ts';
 import { TransitionCache } from './transition-cache.ts';
@@ -159,44 +160,12 @@ class LivenessGraph<L, E, S> {
     return [...(alwaysEnabled ?? [])].every((event) => taken.has(event));
   }
 
-  /** Tarjan's algorithm, without recursion. */
   #findComponents(): readonly (readonly number[])[] {
-    const found: number[][] = [];
-    const order = new Int32Array(this.#nodes.length).fill(-1);
-    const lowLink = new Int32Array(this.#nodes.length);
-    const isOnStack = new Uint8Array(this.#nodes.length);
-    const stack: number[] = [];
-    let count = 0;
-    for (let root = 0; root < this.#nodes.length; root += 1) {
-      if (order[root] !== -1) continue;
-      const path = [{ id: root, edge: 0 }];
-      while (path.length > 0) {
-        const top = path[path.length - 1]!;
-        const { id } = top;
-        if (top.edge === 0) {
-          order[id] = lowLink[id] = count;
-          count += 1;
-          stack.push(id);
-          isOnStack[id] = 1;
-        }
-        const { to } = this.#nodes[id]!.edges[top.edge] ?? { to: null };
-        top.edge += 1;
-        if (to !== null) {
-          if (to < 0) continue;
-          if (order[to] === -1) path.push({ id: to, edge: 0 });
-          else if (isOnStack[to] === 1) lowLink[id] = Math.min(lowLink[id]!, order[to]!);
-          continue;
-        }
-        path.pop();
-        const parent = path[path.length - 1];
-        if (parent !== undefined) lowLink[parent.id] = Math.min(lowLink[parent.id]!, lowLink[id]!);
-        if (lowLink[id] !== order[id]) continue;
-        const component = stack.splice(stack.lastIndexOf(id));
-        for (const one of component) isOnStack[one] = 0;
-        found.push(component);
-      }
-    }
-    return found;
+    const nodes = this.#nodes;
+    const finder = new ComponentFinder(nodes.length);
+    const nextEdge = (id: number, edge = -1) => (edge + 1 < nodes[id]!.edges.length ? edge + 1 : -1);
+    finder.find(nodes.keys(), nextEdge, nextEdge, (id, edge) => nodes[id]!.edges[edge]!.to);
+    return [...group(nodes.keys(), (id) => finder.components[id] || -1 - id).values()];
   }
 
   #buildViolation(component: readonly number[]): LivenessResult<L, S, E>['violation'] {

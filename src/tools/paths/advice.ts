@@ -3,7 +3,7 @@ import { innerFrames, truncated } from '../../core/util/format.ts';
 import { inWords } from '../../core/util/usage.ts';
 import { dataText, isExample, listUnusedExamples } from './events.ts';
 import type { Exploration } from './exploration.ts';
-import { nameOf, type PathPlan } from './found-path.ts';
+import { nameOf } from './found-path.ts';
 import { type Gaps, toKey } from './gaps.ts';
 import { isOpen } from './runner.ts';
 import { type Failure, MAX_TIMERS_PER_EVENT, type Search } from './search.ts';
@@ -11,6 +11,8 @@ import { type Failure, MAX_TIMERS_PER_EVENT, type Search } from './search.ts';
 /** Explains what the searches have found or missed, and which options would help. */
 
 const MAX_LISTED = 12;
+const UNTRIED_TIMES =
+  'The machine depends on the clock, and the search has not tried all times. A larger `maxStates` tries more.';
 
 /** Whether the machine has a fault, or the call cannot do what its options ask for. */
 export function hasFailed(exploration: Exploration, { unchecked }: Gaps): boolean {
@@ -31,7 +33,7 @@ function listFailures({ real, mutated }: Exploration): Failure[] {
 }
 
 /** All failures and gaps, followed by the options to add. Empty if there is nothing to report. */
-export function formatReport(exploration: Exploration, gaps: Gaps, plans: readonly PathPlan[]): string {
+export function formatReport(exploration: Exploration, gaps: Gaps): string {
   const { real, chart, mutated } = exploration;
   const { states, unchecked, untaken, requests, cutOff, lastCutOff } = gaps;
   const { model } = real;
@@ -57,7 +59,7 @@ export function formatReport(exploration: Exploration, gaps: Gaps, plans: readon
     ...listUnusedExamples(model).map((type) => `No state handles the example event "${type}".`),
     ...[...notes].map((text) => `${text[0]!.toUpperCase()}${text.slice(1)}.`),
     ...(states.length + untaken.length > 0 ? [...real.crowdedEvents].map(formatCrowdedEvent) : []),
-    ...(failures.length > 0 ? [] : formatInterferences(plans)),
+    ...(real.dependsOnTime && real.postponed.length > 0 && failures.length === 0 ? [UNTRIED_TIMES] : []),
     ...formatMissing(real),
     ...(model.serialize ? [] : formatBounds(cutOff?.maxValues ?? {})),
   ].join('\n\n');
@@ -98,19 +100,6 @@ function formatMutation(mutated: readonly string[]): string {
 
 function formatCrowdedEvent(type: string): string {
   return `The machine can start any number of timers for "${type}", and the search follows only ${MAX_TIMERS_PER_EVENT} at once. Give the timer an \`id\`, and \`cancel\` it before it starts again.`;
-}
-
-function formatInterferences(plans: readonly PathPlan[]): string[] {
-  const sentences = new Map<string, string>();
-  for (const { model, interference } of plans) {
-    if (interference === null || sentences.has(interference.child)) continue;
-    const { child, visit } = interference;
-    sentences.set(
-      child,
-      `The child machine "${child}" fails, or acts on a timer or an event, so that an actor leaves the path "${nameOf(model, visit)}". The search follows only a successful start of a child, so such paths are abstract. Test the child by itself, and replace it with a stub such as \`fromCallback(() => {})\` in \`machine.provide\`.`,
-    );
-  }
-  return [...sentences.values()];
 }
 
 function formatMissing(search: Search): string[] {

@@ -9,9 +9,10 @@ import {
   fromCallback,
   fromPromise,
 } from 'xstate';
-import { detectInvocationKind } from '../../core/runtime/introspection/invocation-kind.ts';
 import { guardText } from '../../core/runtime/introspection/labels.ts';
 import { listStates } from '../../core/runtime/introspection/machines.ts';
+import { detectInvocationKind } from '../../core/xstate/invocation-kind.ts';
+import { activeNodes } from '../../core/xstate/layout.ts';
 import {
   configOf,
   createMachineFromConfig,
@@ -22,6 +23,7 @@ import {
   transitionList,
 } from './config.ts';
 import { eventsIn, hasResult } from './events.ts';
+import { trackMissing, watchFields } from './missing.ts';
 import type { PartialModel } from './model.ts';
 import { isChoice, type NamedTransition, transitionsOf, typeName } from './names.ts';
 import { createRecorder } from './recorder.ts';
@@ -37,16 +39,43 @@ const MAX_CHAIN = 3;
 const MAX_MICROSTEPS = 100;
 
 /** The model of the chart. Examples are left out, because they might contradict the assumed guards. */
-export function chartModelOf({ machine, outputs = {}, errors = {}, maxStates }: AnyModel): AnyModel {
+export function chartModelOf({
+  machine,
+  outputs = {},
+  errors = {},
+  maxStates,
+  fromState,
+  toState,
+}: AnyModel): AnyModel {
   const omitData = (option: NonNullable<AnyModel['outputs']>) =>
     Object.fromEntries(
       Object.entries(option).map(([actor, examples]) => [actor, examples.length === 0 ? [] : [undefined]]),
     );
-  return { machine, outputs: omitData(outputs), errors: omitData(errors), ...(maxStates && { maxStates }) };
+  // A state of the chart has no context, so a condition that reads it is false.
+  const isTarget = (state: AnyMachineSnapshot) => {
+    const missing = new Set<string>();
+    try {
+      return (
+        trackMissing(missing, () => toState!({ ...state, context: watchFields({}, () => '') })) &&
+        missing.size === 0
+      );
+    } catch {
+      return false;
+    }
+  };
+  const ends = { ...(fromState && { fromState }), ...(toState && { toState: isTarget }) };
+  return {
+    machine,
+    outputs: omitData(outputs),
+    errors: omitData(errors),
+    ...(maxStates && { maxStates }),
+    ...ends,
+  };
 }
 
 export function createChartRunner(model: AnyModel): Runner {
   const { machine } = model;
+  const from = model.fromState && { ...model.fromState, context: {} };
   let trace = createTrace();
   /** An evaluation is named after its transition and its number in the step. */
   let holding: readonly string[] = [];
@@ -94,12 +123,12 @@ export function createChartRunner(model: AnyModel): Runner {
     if (!('state' in outcome)) return longer;
     // The guards of a choice or of the handlers of an error usually cover all cases.
     if (outcome.state.status === 'error' && own.size > 0) return longer;
-    return outcome.state._nodes.some(isChoice) ? [...longer, outcome] : [outcome, ...longer];
+    return activeNodes(outcome.state).some(isChoice) ? [...longer, outcome] : [outcome, ...longer];
   }
 
   return {
     eventsIn: (state) => [...eventsIn(model, state, occasionOf(model)), ...listUntracked(machine, state)],
-    run: (trigger) => explore(trigger, [], new Map()),
+    run: (trigger) => explore('input' in trigger ? { ...trigger, from } : trigger, [], new Map()),
   };
 }
 
@@ -119,10 +148,10 @@ export function isComputedDelay({ implementations }: AnyStateMachine, delay: unk
 /** The ends of computed delays, and the events of spawned actors. Without data, they can happen at any time. */
 function listUntracked(machine: AnyStateMachine, state: AnyMachineSnapshot): AnyEventObject[] {
   if (state.status !== 'active') return [];
-  const delays = state._nodes
+  const delays = activeNodes(state)
     .flatMap(({ after }) => after.filter(({ delay }) => isComputedDelay(machine, delay)))
     .map(({ eventType }) => eventType);
-  const spawned = state._nodes
+  const spawned = activeNodes(state)
     .flatMap(({ transitions }) => [...transitions.keys()])
     .filter((type) => {
       const id = /^xstate\.(?:done\.actor|error\.actor|snapshot)\.(.*[^*])$/s.exec(type)?.[1];
@@ -216,7 +245,7 @@ function createActionFilter(machine: AnyStateMachine): (actions: unknown) => unk
     if (type === 'xstate.assign') return [EMPTY_ASSIGN];
     if (type === 'xstate.cancel') return typeof sendId === 'string' ? [action] : [];
     const isConstant = typeof event === 'object' && (delay === undefined || isConstantTimer(delay, id));
-    return type === 'xstate.raise' && isConstant ? [action] : [];
+    return ['xstate.raise', 'xstate.emit'].includes(type) && isConstant ? [action] : [];
   }
 
   return (actions) =>

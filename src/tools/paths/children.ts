@@ -1,4 +1,7 @@
-import type { AnyActor, AnyActorLogic, AnyMachineSnapshot } from 'xstate';
+import type { AnyActor, AnyActorLogic, AnyEventObject, AnyMachineSnapshot } from 'xstate';
+import { lacksId, snapshotOf } from '../../core/xstate/actors.ts';
+import { activeNodes } from '../../core/xstate/layout.ts';
+import { pendingOf } from './pending.ts';
 
 /** An invoked or spawned actor. `name` is that of its logic in `setup`, or else its id. */
 export type Child = {
@@ -10,13 +13,80 @@ export type Child = {
 /** Stands in `outputs` and `errors` for the spawned actors that have neither a name nor an id. */
 export const ANONYMOUS = '(anonymous)';
 
-export function listChildren({ _nodes: nodes, children }: AnyMachineSnapshot): Child[] {
-  const actors = Object.values<AnyActor | undefined>(children).filter((actor) => actor !== undefined);
-  const unimplemented = nodes.flatMap(({ invoke }) => invoke).filter(({ id }) => children[id] === undefined);
-  return [...actors, ...unimplemented].map((child) => toChild(child as AnyActor));
+/** The event with which a test ends a child. The child's last snapshot keeps the result under this key. */
+export const END = 'actorum.end';
+
+const lists = new WeakMap<object, readonly (Child & { readonly isEnded: boolean })[]>();
+
+/** The children of a snapshot, including the invocations without an implementation. */
+export function listChildren(snapshot: AnyMachineSnapshot) {
+  if (lists.has(snapshot)) return lists.get(snapshot)!;
+  const { children } = snapshot;
+  const list = listActors(snapshot).map((actor) =>
+    Object.assign(toChild(actor), { isEnded: !isActive(actor) }),
+  );
+  for (const { invoke } of activeNodes(snapshot))
+    for (const { id, src } of invoke.filter((one) => children[one.id] === undefined))
+      list.push({ id, name: toName(src, id), isEnded: pendingOf(snapshot).ended.includes(id) });
+  return lists.set(snapshot, list).get(snapshot)!;
 }
 
-export function toChild({ id, src, sessionId, logic }: AnyActor): Child {
-  const isNamed = typeof src === 'string' && !src.startsWith('xstate.invoke.');
-  return { id, name: isNamed ? src : id === sessionId ? ANONYMOUS : id, logic };
+function toName(src: unknown, otherwise: string): string {
+  return typeof src === 'string' && !src.startsWith('xstate.invoke.') ? src : otherwise;
+}
+
+export function listActors(snapshot: object): AnyActor[] {
+  return Object.values<AnyActor | undefined>(Object(snapshot).children ?? {}).filter(
+    (one) => one !== undefined,
+  );
+}
+
+export function listDescendants(snapshot: object): AnyActor[] {
+  return listActors(snapshot).flatMap((child) => [child, ...listDescendants(snapshotOf(child))]);
+}
+
+export function isActive(actor: AnyActor): boolean {
+  return snapshotOf(actor).status === 'active';
+}
+
+export function toChild(actor: AnyActor): Child {
+  const { id, src, logic } = actor;
+  return { id, name: toName(src, lacksId(actor) ? ANONYMOUS : id), logic: Object.getPrototypeOf(logic) };
+}
+
+/** Only machines and reducers run. A logic that copies the fields of a machine may have side effects. */
+export function isStub(logic: AnyActorLogic): boolean {
+  const { provide, config, start } = Object(logic);
+  return typeof provide !== 'function' && (typeof config !== 'function' || start !== undefined);
+}
+
+/** What a running child waits for besides its timers: the types of events, and the names of its stubs. */
+export function listAwaited(child: AnyActor): string[] {
+  return [child, ...listDescendants(snapshotOf(child))].filter(isActive).flatMap((actor) => {
+    const types = activeNodes(snapshotOf(actor)).flatMap(({ ownEvents }) => ownEvents);
+    const { name, logic } = toChild(actor);
+    return isStub(logic!) ? [name] : types.filter((type) => !type.startsWith('xstate.'));
+  });
+}
+
+const controlled = new WeakMap<AnyActorLogic, AnyActorLogic>();
+
+/** A logic that a test can end. A stub never starts, and ignores all other events. An `rpc` only announces its request. */
+export function toControlled(logic: AnyActorLogic): AnyActorLogic {
+  if (controlled.has(logic)) return controlled.get(logic)!;
+  const step: AnyActorLogic['transition'] = (snapshot, event, scope) => {
+    if (!isStub(logic)) return logic.transition(snapshot, event, scope);
+    return event.type === 'xstate.stop' ? { ...snapshot, status: 'stopped' } : snapshot;
+  };
+  const transition: AnyActorLogic['transition'] = (snapshot, event: AnyEventObject, scope) => {
+    if (event.type !== END) return step(snapshot, event, scope);
+    const stopped = 'provide' in logic ? step(snapshot, { type: 'xstate.stop' }, scope) : snapshot;
+    return { ...stopped, status: event.status, [END]: event.result };
+  };
+  const isStarted = !isStub(logic) || Object(logic).id === 'rpc';
+  controlled.set(
+    logic,
+    Object.assign(Object.create(logic), { transition }, isStarted ? {} : { start: undefined }),
+  );
+  return controlled.get(logic)!;
 }

@@ -1,4 +1,4 @@
-import type { AnyMachineSnapshot, AnyStateMachine, AnyStateNode, InputFrom } from 'xstate';
+import type { AnyMachineSnapshot, AnyStateMachine, AnyStateNode, InputFrom, SnapshotFrom } from 'xstate';
 import { listStates } from '../../core/runtime/introspection/machines.ts';
 import type { ChartStep } from '../../core/runtime/step.ts';
 import type { ChartRun, Driver } from './model.ts';
@@ -50,10 +50,10 @@ export class Coverage<M extends AnyStateMachine> implements Driver<M> {
     this.#ownStepper = isOwnChart(machine) ? stepperOf(machine) : null;
   }
 
-  start(input: InputFrom<M>): ChartRun<M> {
+  start(input: InputFrom<M>, fromState?: SnapshotFrom<M>): ChartRun<M> {
     this.#runs += 1;
-    let own = this.#ownStepper?.start(input);
-    let recorded = checkAgreement('the start', own, this.#recorder.start(input));
+    let own = this.#ownStepper?.start(input, fromState);
+    let recorded = checkAgreement('the start', own, this.#recorder.start(input, fromState));
     return {
       first: own ?? recorded,
       step: (event) => {

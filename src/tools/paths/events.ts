@@ -6,11 +6,13 @@ import type {
   EventFromLogic,
   SnapshotFrom,
 } from 'xstate';
-import { detectInvocationKind } from '../../core/runtime/introspection/invocation-kind.ts';
 import { durationText, eventText } from '../../core/runtime/introspection/labels.ts';
 import { listStates } from '../../core/runtime/introspection/machines.ts';
 import { truncated } from '../../core/util/format.ts';
-import { type Child, listChildren } from './children.ts';
+import { snapshotOf } from '../../core/xstate/actors.ts';
+import { detectInvocationKind } from '../../core/xstate/invocation-kind.ts';
+import { activeNodes } from '../../core/xstate/layout.ts';
+import { type Child, isStub, listActors, listAwaited, listChildren, listDescendants } from './children.ts';
 import { ROUTE } from './config.ts';
 import { describeFieldsOf, describeMissingResult, watchFields } from './missing.ts';
 import type { PartialModel } from './model.ts';
@@ -58,8 +60,9 @@ export function eventsIn<M extends AnyStateMachine>(
   occasion: Occasion = 'handled',
 ): EventFromLogic<M>[] {
   const { machine, events = [] } = model;
-  const { _nodes: nodes, status } = snapshot as AnyMachineSnapshot;
-  const descriptors = status === 'active' ? [...new Set(nodes.flatMap((node) => node.ownEvents))] : [];
+  const { status } = snapshot as AnyMachineSnapshot;
+  const descriptors =
+    status === 'active' ? [...new Set(activeNodes(snapshot).flatMap((node) => node.ownEvents))] : [];
   const sent =
     occasion === 'any' && status !== 'error' ? [...descriptors, ...listDeclared(machine)] : descriptors;
   const own: readonly Event[] =
@@ -74,7 +77,7 @@ export function eventsIn<M extends AnyStateMachine>(
     .filter(({ id }) => timers.canFire(id))
     .map(({ id }) => createTimerEvent(snapshot, id));
   const rivals = delays.filter(({ type }) => known.has(type) && !type.startsWith('xstate.'));
-  const ends = [...listResults(model, snapshot, descriptors, occasion), ...delays, ...routes].filter(
+  const ends = [...listResults(model, snapshot, descriptors), ...delays, ...routes].filter(
     ({ type }) => !known.has(type),
   );
   return [...rivals, ...own, ...ends] as EventFromLogic<M>[];
@@ -88,8 +91,11 @@ function listDeclared({ root }: AnyStateMachine): string[] {
 }
 
 /** Whether an active state has a transition for an event. */
-export function isHandledIn({ _nodes: nodes, status }: AnyMachineSnapshot, type: string): boolean {
-  return status === 'active' && nodes.some(({ ownEvents }) => ownEvents.some((one) => matches(one, type)));
+export function isHandledIn(snapshot: AnyMachineSnapshot, type: string): boolean {
+  return (
+    snapshot.status === 'active' &&
+    activeNodes(snapshot).some(({ ownEvents }) => ownEvents.some((one) => matches(one, type)))
+  );
 }
 
 function matches(descriptor: string, type: string): boolean {
@@ -179,23 +185,16 @@ export function listFailures({ errors }: Results, child: Child): Event[] {
  * The events of the running children. A promise can always fail. Another actor fails only if the machine handles that,
  * or if `errors` has an example.
  */
-function listResults(
-  model: Results,
-  snapshot: AnyMachineSnapshot,
-  descriptors: readonly string[],
-  occasion: Occasion,
-): Event[] {
+function listResults(model: Results, snapshot: AnyMachineSnapshot, descriptors: readonly string[]): Event[] {
   const children = listChildren(snapshot);
   const named = [...new Set(descriptors.flatMap((type) => endedChildOf(type) ?? []))]
     .filter((id) => id in snapshot.children && !children.some((child) => child.id === id))
-    .map((id): Child => ({ id, name: id }));
+    .map((id) => ({ id, name: id, logic: undefined, isEnded: pendingOf(snapshot).ended.includes(id) }));
   const isHandled = (type: string) => descriptors.some((one) => matches(one, type));
-  const { ended } = pendingOf(snapshot);
   return [...children, ...named].flatMap((child) => {
-    const { id } = child;
-    if (ended.includes(id)) return [];
-    const succeeds =
-      isHandled(`xstate.done.actor.${id}`) || (occasion === 'any' && isPromise(child, snapshot));
+    const { id, isEnded } = child;
+    if (isEnded) return [];
+    const succeeds = canSucceed(model, snapshot, child, isHandled(`xstate.done.actor.${id}`));
     const fails =
       findExamples(model.errors, child) !== undefined ||
       isHandled(`xstate.error.actor.${id}`) ||
@@ -206,6 +205,28 @@ function listResults(
       ...descriptors.filter((type) => type === `xstate.snapshot.${id}`).map((type) => createBareEvent(type)),
     ];
   });
+}
+
+/**
+ * Whether a test can let a child succeed. If the machine has no transition for that, it may still read the child's snapshot.
+ * A child machine that waits only for its timers ends by itself.
+ */
+function canSucceed(
+  { outputs }: Results,
+  snapshot: AnyMachineSnapshot,
+  child: Child,
+  isHandled: boolean,
+): boolean {
+  const { id, logic } = child;
+  if (!isHandled && !(logic && hasResult(logic))) return false;
+  if (logic === undefined || isStub(logic) || findExamples(outputs, child) !== undefined) return true;
+  const { sandbox, scheduled } = pendingOf(snapshot);
+  const actor = listActors(snapshot).find((one) => one.id === id)!;
+  if (!isHandled) return sandbox!.listUndelivered(actor).length > 0;
+  const family = [actor, ...listDescendants(snapshotOf(actor))];
+  return (
+    listAwaited(actor).length > 0 || ![...scheduled.values()].some(({ source }) => family.includes(source))
+  );
 }
 
 /** The children that a step has stopped before their end. */
@@ -219,8 +240,9 @@ export function listAbandoned(before: AnyMachineSnapshot, event: Event, after: A
     before.children[id] === undefined
       ? !hasId(current, id) || hasId(started, id)
       : stopped.includes(before.children[id]);
-  const ended = [...pendingOf(before).ended, endedChildOf(event.type)];
-  return listChildren(before).filter(({ id }) => isStopped(id) && !ended.includes(id));
+  return listChildren(before).filter(
+    ({ id, isEnded }) => !isEnded && isStopped(id) && id !== endedChildOf(event.type),
+  );
 }
 
 /**
@@ -234,14 +256,16 @@ export function eventName(
   possible: readonly Event[],
 ): string {
   const childOf = (type: string) => listChildren(snapshot).find(({ id }) => id === endedChildOf(type));
-  const ownerOf = (type: string) => snapshot._nodes.find(({ transitions }) => transitions.has(type));
+  const ownerOf = (type: string) => activeNodes(snapshot).find(({ transitions }) => transitions.has(type));
   const labelOf = (type: string) => {
-    const [node, child] = [ownerOf(type), childOf(type)];
+    const node = ownerOf(type);
     if (node !== undefined) return eventText(node, type);
+    const child = childOf(type);
     return child === undefined ? type : `${child.name} ${type.split('.')[1]}`;
   };
   const { type, ...data } = event;
-  const { delayMs } = pendingOf(snapshot).scheduled.get(timerOf(event) ?? '') ?? {};
+  const { delayMs, owner } = pendingOf(snapshot).scheduled.get(timerOf(event) ?? '') ?? {};
+  if (owner !== undefined) return `${owner} after ${durationText(delayMs!)}`;
   if (delayMs !== undefined && !type.startsWith('xstate.')) return `${type} after ${durationText(delayMs)}`;
   const words = [labelOf(type)];
   // Parallel states may have the same label, such as `done`.

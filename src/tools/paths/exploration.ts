@@ -3,8 +3,9 @@ import { chartModelOf, createChartRunner } from './chart-runner.ts';
 import { hasExactTimes, type PathPlan, planPath } from './found-path.ts';
 import { listGoals } from './goals.ts';
 import type { PartialModel } from './model.ts';
+import { pendingOf } from './pending.ts';
 import { createMachineRunner, isOpen } from './runner.ts';
-import { type PathEnd, Search } from './search.ts';
+import { isTarget, type PathEnd, Search } from './search.ts';
 import { omitPrefixes } from './suite.ts';
 import type { Visit } from './visit.ts';
 
@@ -27,10 +28,15 @@ export function explore(model: AnyModel): Exploration {
   const isComplete = !real.isCutOff && real.missing.size === 0 && mutated.length === 0;
   const searched = { real, chart: null, mutated, isComplete };
   const open = listGoals(model.machine).filter((goal) => isLeftOver(searched, goal));
+  if (model.toState && listTargets(real).length > 0 && mutated.length === 0) return searched;
   const needsEveryStep = model.all === true && !isComplete;
   if (!isOpen(model) || (open.length === 0 && !needsEveryStep)) return searched;
   const chartModel = { ...chartModelOf(model), all: needsEveryStep };
-  const chart = new Search(chartModel, createChartRunner(chartModel), needsEveryStep ? null : open);
+  const chart = new Search(
+    chartModel,
+    createChartRunner(chartModel),
+    needsEveryStep || model.toState ? null : open,
+  );
   return { ...searched, chart };
 }
 
@@ -44,19 +50,35 @@ function isLeftOver({ real, mutated, isComplete }: Exploration, goal: string): b
 
 /** Merged states must not hide a broken invariant that an exact search would find before it is cut off. */
 function searchMachine(model: AnyModel): Search {
-  const merged = new Search(model, createMachineRunner(model));
+  const merged = searchTwice(model);
   const { maxValues, ...unbounded } = model;
   if (!model.invariants || !maxValues || merged.failures.size > 0) return merged;
-  const exact = new Search(unbounded, createMachineRunner(unbounded));
+  const exact = searchTwice(unbounded);
   for (const [key, failure] of exact.failures) merged.failures.set(key, failure);
   for (const [data, move] of exact.missing) merged.missing.set(data, move);
   return merged;
 }
 
+/** A child may seem to wait in vain, until the search sees the machine send it that event. The runner remembers those. */
+function searchTwice(model: AnyModel): Search {
+  const runner = createMachineRunner(model);
+  const first = new Search(model, runner);
+  return first.visits.some(({ via, state }) => via === null && pendingOf(state).sandbox?.hasLearned)
+    ? new Search(model, runner)
+    : first;
+}
+
+/** The first visit of each state that `toState` asks for. */
+export function listTargets({ model, firstVisits }: Search): Visit[] {
+  return [...firstVisits.values()].filter((visit) => isTarget(model, visit));
+}
+
 /** The paths of the machine, and then an abstract one for each goal that they miss. */
 export function planPaths(exploration: Exploration): PathPlan[] {
   const { real, chart, mutated } = exploration;
-  const visits = mutated.length > 0 ? [] : selectRealPaths(real);
+  if (real.model.toState && chart !== null)
+    return listTargets(chart).map((visit) => planPath(chart.model, visit, 'chart'));
+  const visits = mutated.length > 0 ? [] : real.model.toState ? listTargets(real) : selectRealPaths(real);
   const plans = visits.map((visit) => planPath(real.model, visit, 'machine'));
   const ends = (chart?.paths ?? [])
     .filter((end) => end.goals.some((goal) => isLeftOver(exploration, goal)) && isPossible(end))

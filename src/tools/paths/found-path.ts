@@ -1,9 +1,9 @@
 import type { AnyMachineSnapshot, AnyStateMachine, EventFromLogic, InputFrom, SnapshotFrom } from 'xstate';
 import { formatNumber } from '../../core/util/format.ts';
+import { formatTime } from './clock.ts';
 import { dataText, eventName, isHandledIn } from './events.ts';
 import type { PartialModel } from './model.ts';
-import { endedChildOf, pendingOf, timerOf } from './pending.ts';
-import { findInterference, type Interference } from './replay.ts';
+import { endedChildOf, pendingOf, timerOf, withTime } from './pending.ts';
 import {
   type Assumption,
   createMachineRunner,
@@ -31,6 +31,8 @@ type AnyModel = PartialModel<AnyStateMachine>;
 export type Path<M extends AnyStateMachine> = {
   readonly input: InputFrom<M>;
   readonly events: readonly EventFromLogic<M>[];
+  /** The snapshot with which the run begins, if it is not the initial one. */
+  readonly fromState?: SnapshotFrom<M>;
 };
 
 /** A path that the machine has taken, with its own guards and assignments. A started actor agrees with each step. */
@@ -87,18 +89,12 @@ export type PathPlan = {
   readonly isReal: boolean;
   /** Why a path of the machine is abstract, or what a path of the chart assumes besides guards. */
   readonly doubts: readonly Assumption[];
-  readonly interference: Interference | null;
 };
 
 /** Decides whether a path is real. */
 export function planPath(model: AnyModel, last: Visit, origin: 'machine' | 'chart'): PathPlan {
-  const isExact = hasExactTimes(last);
-  const interference =
-    origin === 'machine' && isExact ? findInterference(model.inputs?.[last.input], last) : null;
-  const doubts = isExact ? [] : [TIMER_ORDER];
-  if (interference !== null)
-    doubts.push({ guard: `${interference.child} is a stub`, transition: '', holds: true });
-  return { model, last, isReal: origin === 'machine' && doubts.length === 0, doubts, interference };
+  const doubts = hasExactTimes(last) ? [] : [TIMER_ORDER];
+  return { model, last, isReal: origin === 'machine' && doubts.length === 0, doubts };
 }
 
 /** The fields that walk a whole path are computed on demand, because `all` can give many long paths. */
@@ -119,13 +115,18 @@ function toPath(
 ): FoundPath<AnyStateMachine> {
   const convert = isReal ? omitAssumptions : omitContext;
   const list = (visits: readonly Visit[]) =>
-    listSteps(model.machine, isRecorded(model) ? visits : retrace(model, visits));
+    listSteps(model, isRecorded(model) ? visits : retrace(model, visits));
   const assumes = () => [...listMoves(last).flatMap((visit) => visit.assumes), ...doubts];
   return {
     kind: isReal ? 'real' : 'abstract',
     input: model.inputs?.[last.input],
+    ...(model.fromState && { fromState: model.fromState }),
     get events() {
-      return listMoves(last).flatMap(({ via }) => (via === null || via.isLate ? [] : [via.event]));
+      return listMoves(last).flatMap(({ via, state }) => {
+        const { readingMs } = pendingOf(state).last;
+        if (via === null || via.isLate) return [];
+        return [readingMs ? withTime(via.event, readingMs) : via.event];
+      });
     },
     get name() {
       return getName();
@@ -179,7 +180,7 @@ export function nameOf(model: AnyModel, last: Move | Visit): string {
   const [start, ...moves] = listMoves(last);
   const omitted = moves.splice(MAX_NAMED_EVENTS / 2, moves.length - MAX_NAMED_EVENTS).length;
   const assumptionsOf = (move: Move | Visit) => formatAssumptions('assumes' in move ? move.assumes : []);
-  const names = moves.map((move) => nameEvent(model, move.via!) + assumptionsOf(move));
+  const names = moves.map((move) => nameEvent(model, move.via!) + formatWait(move) + assumptionsOf(move));
   if (omitted > 0) names.splice(MAX_NAMED_EVENTS / 2, 0, `… ${formatNumber(omitted)} more …`);
   if (assumptionsOf(start!) !== '') names.unshift(`the start${assumptionsOf(start!)}`);
   const { inputs = [] } = model;
@@ -200,6 +201,14 @@ function nameEvent(model: AnyModel, { from, event, possible, isLate }: NonNullab
   const isIgnored =
     occasionOf(model) === 'any' && !type.startsWith('xstate.') && !isHandledIn(from.state, type);
   return eventName(model, from.state, event, possible) + (isIgnored ? ' (ignored)' : '');
+}
+
+/** The time since the start, if a step has waited for it. */
+function formatWait(move: Move | Visit): string {
+  const { from, event, isLate } = move.via!;
+  const { readingMs = 0 } = pendingOf(Object(move).state).last;
+  const { timers } = pendingOf(from.state);
+  return isLate || readingMs <= timers.fire(timerOf(event) ?? '').span[0] ? '' : formatTime(readingMs);
 }
 
 function formatAssumptions(assumes: readonly Assumption[]): string {

@@ -3,16 +3,17 @@ import type { AnyMachineSnapshot, AnyStateNode } from 'xstate';
 import { listStates } from '../../core/runtime/introspection/machines.ts';
 import { stateText } from '../../core/runtime/plain-data.ts';
 import { counted, formatNumber } from '../../core/util/format.ts';
+import { activeNodes } from '../../core/xstate/layout.ts';
 import { listChildren } from './children.ts';
 import { findExamples, hasResult, isHandledIn } from './events.ts';
-import type { Exploration } from './exploration.ts';
+import { type Exploration, listTargets } from './exploration.ts';
 import { nameOf } from './found-path.ts';
 import type { GoalKind } from './goals.ts';
+import { omitStamps, serializeControlState } from './identity.ts';
 import { describeMissingResult } from './missing.ts';
 import { type ChartTransition, canRest, isChoice, isIdle, stateName, transitionsOf } from './names.ts';
 import { isOpen, isRecorded } from './runner.ts';
 import { getDefaultMaxStates, type Search } from './search.ts';
-import { serializeControlState } from './serialize.ts';
 
 /** What the searches have not covered, and the faults of requests that they have found. */
 export type Gaps = {
@@ -21,7 +22,7 @@ export type Gaps = {
   readonly unchecked: readonly string[];
   /** The transitions that no path takes, although the machine waits in their states. */
   readonly untaken: readonly string[];
-  /** One sentence for each fault of a request. */
+  /** One sentence for each fault of a request, and for a `toState` that no path reaches. */
   readonly requests: readonly string[];
   /** Set if the search of the real machine was cut off. */
   readonly cutOff: { readonly text: string; readonly maxValues: { readonly [field: string]: number } } | null;
@@ -33,20 +34,32 @@ export type Gaps = {
 const MAX_SHARE_OF_STATES = 0.1;
 const PROPOSED_VALUES = 3;
 /** A search that visits each state more often has been cut off by timers, and not by the context. */
-const MAX_VISITS_PER_STATE = 20;
+const MAX_VISITS_PER_STATE = 10;
 
 export function findGaps({ real, chart, mutated, isComplete }: Exploration): Gaps {
   const { model } = real;
   const { root } = model.machine;
-  const searches = [...(mutated.length > 0 ? [] : [real]), ...(chart === null || isComplete ? [] : [chart])];
+  // The search tries only some times, and only some of a protocol's messages, so it can then rule out no state.
+  const isSampled = real.readsClock || 'listEmitted' in model;
+  const isConclusive = isComplete && (!isSampled || model.invariants !== undefined);
+  const searches = [
+    ...(mutated.length > 0 ? [] : [real]),
+    ...(chart === null || isConclusive ? [] : [chart]),
+  ];
   const has = (kind: GoalKind, name: string) => searches.some(({ goals }) => goals.has(kind, name));
   const isReached = (node: AnyStateNode) =>
     has('rest', stateName(node)) || (isChoice(node) && has('enter', stateName(node)));
+  const isWanted = (kind: GoalKind, name: string) =>
+    !model.toState && (!model.fromState || chart?.goals.has(kind, name));
+  const isLost = model.toState !== undefined && searches.every((search) => listTargets(search).length === 0);
   const states = listStates(root)
-    .filter((node) => canRest(node) && !isReached(node))
+    .filter((node) => canRest(node) && !isReached(node) && isWanted('rest', stateName(node)))
     .map(stateName);
   const untaken = (isRecorded(model) ? transitionsOf(root) : [])
-    .filter(({ name, node, transition }) => !has('take', name) && !isIdle(transition) && isReached(node))
+    .filter(
+      ({ name, node, transition }) =>
+        !has('take', name) && !isIdle(transition) && isReached(node) && isWanted('take', name),
+    )
     .map(({ name }) => name);
   const mayHideMore = model.all || !isOpen(model) || states.length + untaken.length > 0;
   const isCut = searches.at(-1)?.isCutOff && mayHideMore;
@@ -58,7 +71,12 @@ export function findGaps({ real, chart, mutated, isComplete }: Exploration): Gap
       ? states.filter((name) => !isOpen(model) || chart?.goals.has('rest', name))
       : [],
     untaken,
-    requests: [...listUnhandled(searches), ...listDeadEnds(searches, model), ...listUnknownResults(real)],
+    requests: [
+      ...listUnhandled(searches),
+      ...listDeadEnds(searches, model),
+      ...listUnknownResults(real),
+      ...(isLost ? ['no path reaches a state for which `toState` is true'] : []),
+    ],
     cutOff,
     lastCutOff: isCut ? (chart === null ? cutOff!.text : chartText) : null,
   };
@@ -93,7 +111,7 @@ function listDeadEnds(searches: readonly Search[], { outputs }: Search['model'])
   const hasExit = ({ transitions, always = [] }: AnyStateNode) =>
     [...transitions.values(), always].some((list) => list.some(isExit));
   const describe = (state: AnyMachineSnapshot) =>
-    state._nodes
+    activeNodes(state)
       .filter(({ type, parent }) => type === 'atomic' && parent !== undefined)
       .flatMap((node) =>
         listChildren(state)
@@ -111,7 +129,7 @@ function listDeadEnds(searches: readonly Search[], { outputs }: Search['model'])
       );
   const stuck = searches
     .flatMap(({ visits }) => visits.map(({ state }) => state))
-    .filter(({ status, _nodes: nodes }) => status === 'active' && !nodes.some(hasExit));
+    .filter((state) => state.status === 'active' && !activeNodes(state).some(hasExit));
   return [...new Set(stuck.flatMap(describe))];
 }
 
@@ -133,7 +151,7 @@ function explainCutOff({ visits, states, model, values: numbering }: Search): Ga
   const { depth } = visits[Math.floor(0.9 * visits.length)]!;
   const fields = [...names]
     .map((name) => {
-      const ranks = visits.map(({ state }) => numbering.numberOf(name, state.context[name]));
+      const ranks = visits.map(({ state }) => numbering.numberOf(name, omitStamps(state)[name]));
       const values = greatest(ranks)! + 1;
       const isGrowing = visits[ranks.indexOf(values - 1)]!.depth >= 0.7 * depth;
       return { name, ranks, values, isGrowing, bound: model.maxValues?.[name] ?? values };
@@ -152,9 +170,9 @@ function explainCutOff({ visits, states, model, values: numbering }: Search): Ga
   const mostStates = Math.max(20, states * MAX_SHARE_OF_STATES);
   for (let next = findWidest(); next?.bound && countStates() > mostStates; next = findWidest())
     next.bound = widthOf(next) > 1 ? 1 : 0;
-  const isTimed = visits.length > MAX_VISITS_PER_STATE * states;
+  const isTimed = visits.length >= MAX_VISITS_PER_STATE * states;
   const growth = isTimed
-    ? ', because their timers can fire in too many orders'
+    ? ', because their timers can fire in too many orders, or their child machines have too many states'
     : widest
       ? `: the context field "${widest.name}" has the most values, ${formatNumber(widest.values)}`
       : '';

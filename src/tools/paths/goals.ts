@@ -1,5 +1,6 @@
 import type { AnyStateMachine, AnyStateNode } from 'xstate';
 import { listStates } from '../../core/runtime/introspection/machines.ts';
+import { activeNodes } from '../../core/xstate/layout.ts';
 import { listChildren } from './children.ts';
 import type { PartialModel } from './model.ts';
 import { canRest, isChoice, isIdle, stateName, transitionsOf } from './names.ts';
@@ -59,7 +60,7 @@ export class Goals {
     for (const nodes of microsteps)
       for (const node of nodes)
         if (addNew(this.#entered, node)) this.#reached.add(`enter ${stateName(node)}`);
-    for (const node of [...pendingOf(state).last.passed, state].flatMap(({ _nodes: nodes }) => nodes)) {
+    for (const node of [...pendingOf(state).last.passed, state].flatMap((one) => activeNodes(one))) {
       const isAssumedStop = assumes.length > 0 && isChoice(node);
       if (!isAssumedStop && addNew(this.#rested, node)) goals.push(`rest ${stateName(node)}`);
     }
@@ -86,9 +87,9 @@ export class Goals {
    * to the `onDone` of a parallel state, whose combinations of states may be too many to try.
    */
   approachesDone({ state, timing }: Visit): boolean {
-    const done = state._nodes.filter(({ type }) => type === 'final').length;
+    const done = activeNodes(state).filter(({ type }) => type === 'final').length;
     if (done === 0 || timing === 'undrivable') return false;
-    return state._nodes.filter(({ id }) => addNew(this.#progress, `${done} ${id}`)).length > 0;
+    return activeNodes(state).filter(({ id }) => addNew(this.#progress, `${done} ${id}`)).length > 0;
   }
 
   /** With `all`, each type of event is a goal in each state of the chart. */
@@ -105,6 +106,6 @@ function isReport(type: string | null | undefined): boolean {
 }
 
 /** Adds an item to a set, and returns whether it was new. */
-function addNew<T>(set: Set<T>, item: T): boolean {
+export function addNew<T>(set: Set<T>, item: T): boolean {
   return set.size < set.add(item).size;
 }

@@ -10,5 +10,6 @@ export type { AbstractPath, FoundPath, Path, RealPath } from './found-path.ts';
 export { driverOf, type Model, type ObservedStep, type PartialModel, type Reference } from './model.ts';
 export { MUTANT_KINDS, type Mutant, type MutantKind, mutantsOf, objectionTo } from './mutants.ts';
 export { type Paths, pathsOf, takePath, takeWalk } from './paths.ts';
+export type { ProtocolModel } from './protocol-model.ts';
 export { coverageFaults, coverageTable, type Reasons, type Row, uncovered } from './report.ts';
 export type { AbstractStep, RealStep } from './steps.ts';

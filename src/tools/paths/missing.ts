@@ -62,3 +62,8 @@ export function describeUnprovided(kind: string, name: string): string {
 export function describeFieldsOf(owner: string, option: string): (field: string | null) => string {
   return (field) => `${field === null ? 'the fields' : `the field "${field}"`} of ${owner} (\`${option}\`)`;
 }
+
+/** @param awaited what the child waits for, and never gets in the search */
+export function describeChildState(name: string, awaited?: string): string {
+  return `the state of the child "${name}"${awaited ? `, which waits for "${awaited}"` : ''} (\`machine.provide\`)`;
+}

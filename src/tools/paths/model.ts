@@ -7,6 +7,7 @@ import type {
   SnapshotFrom,
 } from 'xstate';
 import type { ChartStep } from '../../core/runtime/step.ts';
+import type { listOwn } from './pending.ts';
 import { stepperOf } from './stepper.ts';
 
 /** The events and states of a chart, from which tests are generated. */
@@ -49,6 +50,13 @@ export type Model<M extends AnyStateMachine> = {
    * counts more. Default: 20,000 with `invariants` or `all`, and otherwise 1,500.
    */
   readonly maxStates?: number;
+  /**
+   * The snapshot in which all paths start, such as `machine.resolveState({ value: 'paying', context })`. The timers and
+   * invocations of its states start, and their entry actions do not run. It must have no spawned children.
+   */
+  readonly fromState?: SnapshotFrom<M>;
+  /** Asks for the shortest path to each state for which this returns true. The search does not go beyond such a state. */
+  readonly toState?: (snapshot: SnapshotFrom<M>) => boolean;
 };
 
 /**
@@ -60,6 +68,11 @@ export type PartialModel<M extends AnyStateMachine> = Pick<Model<M>, 'machine'> 
     /** As in `Model`, or a list of sample events with payloads. Unlisted events are sent without a payload. */
     readonly events?: Model<M>['events'] | readonly EventFromLogic<M>[];
   };
+
+/** A model within a search. The node of a protocol emits its messages, including those of its children. */
+export type SearchModel = PartialModel<AnyStateMachine> & {
+  readonly listEmitted?: typeof listOwn | undefined;
+};
 
 /** One step of a chart, for the reference. */
 export type ObservedStep<M extends AnyStateMachine> = {
@@ -92,18 +105,18 @@ export type ChartRun<M extends AnyStateMachine> = {
 /** Starts runs of a chart. */
 export type Driver<M extends AnyStateMachine> = {
   /** @throws Error when entering the first state fails */
-  start(input: InputFrom<M>): ChartRun<M>;
+  start(input: InputFrom<M>, fromState?: SnapshotFrom<M>): ChartRun<M>;
 };
 
 /**
  * Runs a chart. Charts of this project run through the stepper, as in a node. Others take their steps as in an
- * actor, but no time passes, and no action with side effects is executed.
+ * actor, but no action with side effects is executed.
  */
 export function driverOf<M extends AnyStateMachine>(machine: M): Driver<M> {
   const stepper = stepperOf(machine);
   return {
-    start(input) {
-      const first = stepper.start(input);
+    start(input, fromState) {
+      const first = stepper.start(input, fromState);
       let before = first.snapshot;
       return {
         first,

@@ -1,8 +1,10 @@
 import type { AnyStateMachine } from 'xstate';
 import { listStates } from '../../core/runtime/introspection/machines.ts';
 import { inWords } from '../../core/util/usage.ts';
-import { ANONYMOUS } from './children.ts';
+import { activeNodes } from '../../core/xstate/layout.ts';
+import { ANONYMOUS, listActors } from './children.ts';
 import { dataText } from './events.ts';
+import { listContexts } from './identity.ts';
 import type { PartialModel } from './model.ts';
 import { endedChildOf } from './pending.ts';
 import type { Search } from './search.ts';
@@ -32,6 +34,11 @@ const OPTIONS: { readonly [Name in keyof AnyModel]-?: readonly [isValid: Check, 
   maxValues: [isRecordOf(isAtLeast(0)), 'a number from 0 for each context field, such as { retries: 3 }'],
   serialize: [isFunction, 'a function from a snapshot to a string'],
   maxStates: [isAtLeast(1), 'a number from 1'],
+  fromState: [
+    (value) => isFunction(Object(value).matches),
+    'a snapshot, such as machine.resolveState({ value, context })',
+  ],
+  toState: [isFunction, "a function such as (state) => state.matches('paid')"],
   all: [(value) => typeof value === 'boolean', 'true or false'],
 };
 
@@ -43,6 +50,15 @@ export function validatePathOptions(model: AnyModel): void {
     if (value !== undefined && !isValid(value))
       throw new TypeError(`${name} is ${dataText(value)}; it takes ${allowed}`);
   }
+  const { fromState, inputs } = model;
+  if (fromState && inputs)
+    throw new TypeError('fromState and inputs both say where the paths start; remove one of them');
+  const invoked = activeNodes(fromState ?? {}).flatMap(({ invoke }) => invoke.map(({ id }) => id));
+  const spawned = listActors(fromState ?? {}).find(({ id }) => !invoked.includes(id));
+  if (spawned)
+    throw new TypeError(
+      `fromState has the spawned child "${spawned.id}", which a search cannot copy; start in a state before it is spawned`,
+    );
   // A bound of 0 also allows a field to change in place.
   if (model.serialize && Object.values(model.maxValues ?? {}).some((bound) => bound !== 0))
     throw new TypeError('serialize and maxValues both decide which states are equal; remove one of them');
@@ -65,7 +81,7 @@ export function checkNames({ model, actorNames, visits, failures, missing }: Sea
     refuseUnknown(`${option} names the unknown actor`, named, actors, 'the machine has');
   }
   if (model.maxValues === undefined || failures.size > 0 || missing.size > 0) return;
-  const fields = visits.flatMap(({ state }) => Object.keys(state.context ?? {}));
+  const fields = visits.flatMap(({ state }) => listContexts(state).flatMap(Object.keys));
   refuseUnknown('maxValues names the unknown field', model.maxValues, fields, 'the context has');
 }
 

@@ -1,14 +1,16 @@
 import type { AnyStateMachine, EventFromLogic, InputFrom } from 'xstate';
 import { withInstalledGlobals, withoutConsole } from '../../core/host/virtual-globals.ts';
+import type { ProtocolDefinition } from '../../core/maelstrom/protocol/definition.ts';
 import { messageOf } from '../../core/util/format.ts';
 import { formatReport, hasFailed } from './advice.ts';
+import { withFixedReadings } from './clock.ts';
 import { eventsIn } from './events.ts';
 import { explore, planPaths } from './exploration.ts';
 import { type FoundPath, type Path, toPaths } from './found-path.ts';
 import { findGaps } from './gaps.ts';
-import type { Driver, PartialModel, Reference } from './model.ts';
+import type { Driver, PartialModel, Reference, SearchModel } from './model.ts';
 import { checkNames, validatePathOptions } from './options.ts';
-import { withFixedReadings } from './stepper.ts';
+import { listMessages, type ProtocolModel, toNodeModel } from './protocol-model.ts';
 
 /** The tests of a model, and what they do not cover. */
 export type Paths<M extends AnyStateMachine> = {
@@ -29,8 +31,8 @@ export type Paths<M extends AnyStateMachine> = {
    */
   readonly unreached: readonly string[];
   /**
-   * Explains `unreached`, and lists the transitions that no path takes, the data that no example gives, and the child
-   * machines that make paths abstract. Empty if nothing is missing.
+   * Explains `unreached`, and lists the transitions that no path takes, and the data that no example gives.
+   * Empty if nothing is missing.
    */
   readonly report: string;
 };
@@ -38,7 +40,8 @@ export type Paths<M extends AnyStateMachine> = {
 /**
  * Returns paths that together take every transition of a machine, and checks its invariants in every state. Where the
  * machine needs data that no example gives, the paths are abstract: they follow the chart, and assume the results of
- * guards. No side effect runs, and time and random numbers are fixed. See docs/test-your-machines.md.
+ * guards. No side effect runs, and clocks and random numbers are simulated. For a protocol, it tests one node, and takes the
+ * examples from `requests` and from the messages that the nodes send. See docs/test-your-machines.md.
  *
  * @param misplaced XState's graph functions take their options here. It is refused, because JavaScript would ignore it
  * @throws TypeError without a machine, with a second argument, or for an unknown option or actor
@@ -49,20 +52,17 @@ export type Paths<M extends AnyStateMachine> = {
  * expect(unreached, report).toEqual([]);
  * for (const { name, steps } of paths) test(name, () => drive(steps));
  */
-export function pathsOf<M extends AnyStateMachine>(
-  subject: M | PartialModel<M>,
+export function pathsOf(
+  subject: ProtocolDefinition | ProtocolModel,
   misplaced?: never,
-): Paths<M> {
-  const model = ('root' in Object(subject) ? { machine: subject } : subject) as PartialModel<AnyStateMachine>;
-  if (model?.machine?.root === undefined)
-    throw new TypeError(
-      'pathsOf got no machine; it takes the result of createMachine, or { machine, events, … }',
-    );
+): Paths<AnyStateMachine>;
+export function pathsOf<M extends AnyStateMachine>(subject: M | PartialModel<M>, misplaced?: never): Paths<M>;
+export function pathsOf(subject: unknown, misplaced?: never): Paths<AnyStateMachine> {
   if (typeof misplaced === 'object')
     throw new TypeError(
       'pathsOf takes one argument; pass the options with the machine: { machine, events, … }',
     );
-  validatePathOptions(model);
+  const model = withFixedReadings(() => withoutConsole(() => toModel(Object(subject))));
   const exploration = withFixedReadings(() => withoutConsole(() => explore(model)));
   const { real } = exploration;
   checkNames(real);
@@ -70,18 +70,31 @@ export function pathsOf<M extends AnyStateMachine>(
   const isFailure = hasFailed(exploration, gaps);
   // A search that was cut off may have thousands of long paths, and a failed call returns none of them.
   const plans = isFailure ? [] : withoutConsole(() => planPaths(exploration));
-  const report = withFixedReadings(() => formatReport(exploration, gaps, plans));
+  const report = withFixedReadings(() => formatReport(exploration, gaps));
   if (isFailure) {
     const [failure] = real.failures.values();
     throw new Error(report, failure && 'cause' in failure ? { cause: failure.cause } : {});
   }
   return {
     states: real.states,
-    paths: toPaths(plans) as FoundPath<M>[],
+    paths: toPaths(plans),
     cutOff: gaps.cutOff?.text ?? gaps.lastCutOff,
     unreached: [...gaps.states, ...gaps.requests, ...(gaps.lastCutOff === null ? [] : [gaps.lastCutOff])],
     report,
   };
+}
+
+function toModel(subject: Partial<ProtocolDefinition & ProtocolModel & SearchModel>): SearchModel {
+  if ('root' in subject) return { machine: subject as AnyStateMachine };
+  if (subject.kind === 'protocol') return toModel({ protocol: subject as ProtocolDefinition });
+  const isNode = subject.protocol?.kind === 'protocol';
+  if (!isNode && subject.machine?.root === undefined)
+    throw new TypeError(
+      'pathsOf got no machine; it takes the result of createMachine or protocol, { machine, events, … }, or { protocol, node, … }',
+    );
+  const model = isNode ? toNodeModel(subject as ProtocolModel) : (subject as SearchModel);
+  validatePathOptions(model);
+  return isNode ? { ...model, listEmitted: listMessages } : model;
 }
 
 /**
@@ -99,7 +112,7 @@ export function takePath<M extends AnyStateMachine>(
   const { input, events } = path;
   const happened: EventFromLogic<M>[] = [];
   withPathInErrors(input, happened, () => {
-    const { first, step } = driver.start(input);
+    const { first, step } = driver.start(input, path.fromState);
     const check = reference(input, first);
     for (const event of events) {
       happened.push(event);
@@ -136,7 +149,7 @@ export function takeWalk<M extends AnyStateMachine>(
   const input = inputs[begin % inputs.length]!;
   const happened: EventFromLogic<M>[] = [];
   withPathInErrors(input, happened, () => {
-    const { first, step } = driver.start(input);
+    const { first, step } = driver.start(input, model.fromState);
     const check = reference(input, first);
     let { snapshot } = first;
     for (const choice of rest) {
@@ -149,7 +162,7 @@ export function takeWalk<M extends AnyStateMachine>(
       snapshot = observed.after;
     }
   });
-  return { input, events: happened };
+  return { input, events: happened, ...(model.fromState ? { fromState: model.fromState } : {}) };
 }
 
 /** Runs the function, and adds the input and all events to the message of an error. */

@@ -1,12 +1,13 @@
-import { type AnyActorScope, type AnyMachineSnapshot, type AnyStateMachine, and, or } from 'xstate';
+import { type AnyStateMachine, type AnyStateNode, and, or } from 'xstate';
 import { checkXStateVersion } from '../../core/runtime/introspection/machines.ts';
+import { activeNodes, announce } from '../../core/xstate/layout.ts';
 import { configOf, createMachineWithStepLimit, setTransitions, transitionList } from './config.ts';
 import { initialStatesOf, type NamedTransition, transitionsOf } from './names.ts';
 import { createXStateStepper, type PureStepper } from './stepper.ts';
 
 /** Follows the inner workings of steps. Transitions are the items of `Recorder.transitions`. */
 export type StepListener = {
-  onMicrostep(taken: readonly NamedTransition[], activeStates: AnyMachineSnapshot['_nodes']): void;
+  onMicrostep(taken: readonly NamedTransition[], activeStates: readonly AnyStateNode[]): void;
   /** Returns the result with which the step goes on. */
   onGuard(transition: NamedTransition, result: boolean): boolean;
 };
@@ -38,10 +39,10 @@ export function createRecorder<M extends AnyStateMachine>(
   const originals = new Map(
     transitionsOf(machine.root).map((one) => [one.transition, byKey.get(keyOf(one))!]),
   );
-  const stepper = createXStateStepper(machine, ({ _transitions: taken, snapshot }) =>
+  const stepper = createXStateStepper(machine, (taken, snapshot) =>
     listener.onMicrostep(
-      taken.map((one) => originals.get(one)!),
-      (snapshot as AnyMachineSnapshot)._nodes,
+      taken.flatMap((one) => originals.get(one) ?? []),
+      activeNodes(snapshot),
     ),
   );
 
@@ -57,10 +58,12 @@ export function createRecorder<M extends AnyStateMachine>(
   return {
     machine,
     transitions,
-    start(input) {
-      const first = record(() => stepper.start(input));
-      const { _nodes: nodes } = first.snapshot as AnyMachineSnapshot;
-      listener.onMicrostep([], [...initialStatesOf(machine.root), ...nodes]);
+    start(input, from) {
+      const first = record(() => stepper.start(input, from));
+      listener.onMicrostep(
+        [],
+        [...(from ? [] : initialStatesOf(machine.root)), ...activeNodes(first.snapshot)],
+      );
       return first;
     },
     step: (snapshot, event) => record(() => stepper.step(snapshot, event)),
@@ -101,19 +104,5 @@ function announceBuiltIns({ implementations }: AnyStateMachine): object {
   const builtIns = Object.entries(implementations.actions).filter(
     ([, action]) => 'resolve' in Object(action),
   );
-  return Object.fromEntries(
-    builtIns.map(([type, action]) => {
-      const resolve = (
-        scope: AnyActorScope,
-        snapshot: unknown,
-        info: never,
-        params: never,
-        ...rest: unknown[]
-      ) => {
-        scope.actionExecutor({ type, info, params, exec: undefined });
-        return Object(action).resolve(scope, snapshot, info, params, ...rest);
-      };
-      return [type, Object.assign(() => {}, action, { resolve })];
-    }),
-  );
+  return Object.fromEntries(builtIns.map(([type, action]) => [type, announce(type, action as never)]));
 }

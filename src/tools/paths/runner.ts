@@ -1,12 +1,17 @@
 import type { AnyEventObject, AnyMachineSnapshot, AnyStateMachine, AnyStateNode } from 'xstate';
 import { checkXStateVersion, listStates } from '../../core/runtime/introspection/machines.ts';
 import { messageOf } from '../../core/util/format.ts';
+import { snapshotOf } from '../../core/xstate/actors.ts';
+import { listDescendants } from './children.ts';
+import { tryTimes } from './clock.ts';
 import { eventsIn, type Occasion, watchedVersionOf } from './events.ts';
+import { serializeControlState, withStamps } from './identity.ts';
 import { describeUnprovided, MISSING_INPUT, noteMissing, trackMissing, watchFields } from './missing.ts';
 import type { PartialModel } from './model.ts';
 import { listUnimplemented, type NamedTransition } from './names.ts';
+import { pendingOf } from './pending.ts';
 import { createRecorder } from './recorder.ts';
-import { collectValues } from './seeds.ts';
+import { collectValues } from './serialize.ts';
 import { isOwnChart, type PureStepper, stepperOf } from './stepper.ts';
 
 type AnyModel = PartialModel<AnyStateMachine>;
@@ -30,6 +35,10 @@ export type Trace = {
   /** The missing data that the step has read. */
   readonly missing: Set<string>;
   readonly assumes: Assumption[];
+  /** Whether the step would go another way at a later time. */
+  dependsOnTime?: boolean | undefined;
+  /** The time since the start, if the step has read the clock. */
+  atMs?: number | undefined;
 };
 
 export type Outcome = { readonly trace: Trace } & (
@@ -39,12 +48,13 @@ export type Outcome = { readonly trace: Trace } & (
 
 /** What begins a step: the input of the machine, or an event in a state. */
 export type Trigger =
-  { readonly input: unknown } | { readonly state: AnyMachineSnapshot; readonly event: AnyEventObject };
+  | { readonly input: unknown; readonly from?: AnyMachineSnapshot | undefined }
+  | { readonly state: AnyMachineSnapshot; readonly event: AnyEventObject };
 
 /** Takes the steps of a search, either in the real machine or in its chart without data. */
 export type Runner = {
   eventsIn(state: AnyMachineSnapshot): readonly AnyEventObject[];
-  /** The ways in which a step can end. The real machine has one. */
+  /** The ways in which a step can end. The real machine has one, unless the step reads the clock. */
   run(trigger: Trigger): readonly Outcome[];
 };
 
@@ -59,7 +69,9 @@ export function listEventless({ taken }: Trace): NamedTransition[] {
 export function tryStep(stepper: PureStepper<AnyStateMachine>, trigger: Trigger, trace: Trace): Outcome {
   try {
     const { snapshot } =
-      'input' in trigger ? stepper.start(trigger.input) : stepper.step(trigger.state, trigger.event);
+      'input' in trigger
+        ? stepper.start(trigger.input, trigger.from)
+        : stepper.step(trigger.state, trigger.event);
     return { trace, state: snapshot };
   } catch (cause) {
     return { trace, cause };
@@ -104,8 +116,8 @@ export function createMachineRunner(model: AnyModel): Runner {
   }
 
   function start(input: unknown): Outcome {
-    const isMissing = model.inputs === undefined && readsInput(machine, attempt);
-    const outcome = attempt({ input });
+    const isMissing = !model.inputs && !model.fromState && readsInput(machine, attempt);
+    const outcome = attempt({ input, from: model.fromState });
     if (isMissing) outcome.trace.missing.add(MISSING_INPUT);
     return outcome;
   }
@@ -122,8 +134,28 @@ export function createMachineRunner(model: AnyModel): Runner {
 
   return {
     eventsIn: (state) => eventsIn(model, state, occasionOf(model)),
-    run: (trigger) => ['input' in trigger ? start(trigger.input) : step(trigger.state, trigger.event)],
+    run(trigger) {
+      const take = () => ('input' in trigger ? start(trigger.input) : step(trigger.state, trigger.event));
+      return tryTimes(take, describeCourse).map(({ result, atMs, twin, isDecisive }) => {
+        Object.assign(result.trace, { atMs, dependsOnTime: isDecisive });
+        const hasTwin = 'state' in result && twin !== undefined && 'state' in twin;
+        return hasTwin ? { ...result, state: withStamps(result.state, twin.state) } : result;
+      });
+    },
   };
+}
+
+/** The decisions of a step, without its data. */
+function describeCourse(outcome: Outcome): string {
+  if ('cause' in outcome) return '';
+  const { actions, emitted, timers } = pendingOf(outcome.state).last;
+  return JSON.stringify([
+    outcome.trace.taken.map(({ name }) => name),
+    [...actions, ...emitted.map(({ event }) => event)].map(({ type }) => type),
+    timers.map(({ id }) => id),
+    listDescendants(outcome.state).map((child) => serializeControlState(snapshotOf(child) as never, true)),
+    Object.values(outcome.state.context).filter((value) => typeof value === 'boolean'),
+  ]);
 }
 
 /** Whether the traces of the real machine list transitions and states. */

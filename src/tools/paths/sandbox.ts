@@ -1,102 +1,359 @@
 import {
   type AnyActor,
-  type AnyActorScope,
   type AnyEventObject,
+  type AnyMachineSnapshot,
   type AnyStateMachine,
+  type AnyTransitionDefinition,
+  createActor,
   fromTransition,
 } from 'xstate';
-import { formatNumber } from '../../core/util/format.ts';
+import { formatNumber, messageOf } from '../../core/util/format.ts';
+import { parentOf, type ResolvedAction, scopeOf, setLogic, snapshotOf } from '../../core/xstate/actors.ts';
+import { Host, type HostPolicy } from '../../core/xstate/host.ts';
+import { detectInvocationKind } from '../../core/xstate/invocation-kind.ts';
+import { activeNodes, resume } from '../../core/xstate/layout.ts';
+import {
+  END,
+  isActive,
+  isStub,
+  listActors,
+  listAwaited,
+  listChildren,
+  listDescendants,
+  toChild,
+  toControlled,
+} from './children.ts';
+import { withFixedReadings } from './clock.ts';
 import { MAX_MICROSTEPS } from './config.ts';
+import {
+  describeChildState,
+  describeFieldsOf,
+  describeUnprovided,
+  noteMissing,
+  watchFields,
+} from './missing.ts';
+import {
+  createStepRecord,
+  endedChildOf,
+  type NamedAction,
+  type Pending,
+  pendingOf,
+  Scheduler,
+  withPending,
+} from './pending.ts';
+import { findFreeSeed, recordSeed } from './seeds.ts';
 
-/** Lets XState's own actors run without side effects. XState has no option for that, so this uses their internals. */
+export type OnMicrostep = (taken: readonly AnyTransitionDefinition[], snapshot: AnyMachineSnapshot) => void;
 
-/** An action as XState passes it to the executor. `exec` is undefined for a name without an implementation. */
-export type ResolvedAction = {
-  readonly type: string;
-  readonly params: unknown;
-  readonly exec?: unknown;
+/** What all runs of one machine share. */
+export type Subject = {
+  readonly machine: AnyStateMachine;
+  readonly onMicrostep?: OnMicrostep | undefined;
+  /** The events that children have got in any run, and those that they were seen to wait for in vain. */
+  readonly delivered: Set<string>;
+  readonly awaited: Set<string>;
 };
 
-type Internals = {
-  readonly _actorScope: AnyActorScope;
-  readonly _syncSnapshot?: boolean;
-  _send(event: AnyEventObject): void;
-  _stop(): void;
-  readonly system: { _unregister(actor: AnyActor): void };
-};
+/** The built-in actions that affect only the actors of the system. No other action is executed. */
+const INTERNAL_ACTIONS = /^xstate\.(raise|sendTo|cancel|spawnChild|stopChild|emit)$/;
+/** The fields of a snapshot that show an actor's state. */
+const STATE_FIELDS = new Set<unknown>(['value', 'context', 'matches', 'hasTag', 'can', 'tags', 'getMeta']);
 
-/** The built-in actions that affect only the actors of the system. */
-const INTERNAL_ACTIONS = /^xstate\.(raise|sendTo|cancel|spawnChild|stopChild)$/;
+const isUnimplemented = ({ type, params }: NamedAction) =>
+  type === 'xstate.spawnChild' && !Object(params).actorRef;
 
-/** The logic of an actor that is never started, such as the parent of the machine. */
-export const IDLE = fromTransition(() => null, null);
+type Shown = [AnyActor, object][];
 
-/** Returns a function that counts the events of one step, and throws if actors never stop sending them. */
-export function createEventLimit(most = MAX_MICROSTEPS): (event: AnyEventObject) => void {
-  let count = 0;
-  return ({ type }) => {
-    count += 1;
-    if (count > Math.min(most, MAX_MICROSTEPS))
-      throw new Error(
-        `actors send more than ${formatNumber(count - 1)} events in one step, such as "${type}"`,
-      );
+function show(children: Shown): void {
+  for (const [child, snapshot] of children) setLogic(child, child.logic, snapshot);
+}
+
+function createStep(before: Pending, event?: AnyEventObject) {
+  return {
+    scheduler: new Scheduler(before, event),
+    record: createStepRecord(),
+    ended: new Set(before.ended),
+    /** The result with which the test ends a child. */
+    result: undefined as AnyEventObject | undefined,
+    /** Each snapshot of the machine, with those of its descendants. */
+    snapshots: [] as { snapshot: AnyMachineSnapshot; children: Shown }[],
+    counts: { own: 0, events: 0, microsteps: 0 },
+    /** Whether the machine is in the status `error` only because it ignores a failure that the test has caused. */
+    isUnhandled: false,
+    hasChildThrown: false,
+    endless: undefined as Error | undefined,
+    absentId: undefined as string | undefined,
   };
-}
-
-/** Returns a function that counts the microsteps of child machines in one step. Its error stops a child that loops. */
-export function createMicrostepLimit(): () => void {
-  let count = 0;
-  return () => {
-    count += 1;
-    if (count > MAX_MICROSTEPS)
-      throw new Error(`child machines take more than ${formatNumber(MAX_MICROSTEPS)} microsteps in one step`);
-  };
-}
-
-export function internalsOf(actor: AnyActor): Internals {
-  return actor as unknown as Internals;
-}
-
-/** Whether an actor runs a machine. A logic that only copies the fields of a machine may have side effects. */
-export function runsMachine({ logic }: AnyActor): boolean {
-  return typeof Object(logic).provide === 'function';
-}
-
-/** Whether an action has a name in the machine. XState reports an inline function under the name of that function. */
-export function isNamedAction({ type, exec }: ResolvedAction, { implementations }: AnyStateMachine): boolean {
-  return exec === undefined || exec === implementations.actions[type];
 }
 
 /**
- * Removes the side effects of an actor that is being created. A machine then executes no custom action, and sends nothing
- * to the running actors of the application. Any other logic never starts, and only reports its first snapshot.
+ * A started actor without side effects. Its child machines and reducers run, all other children are stubs, and no custom
+ * action is executed. A step begins with a rewind to its snapshot, so all paths from one start share the actors.
  */
-export function mute(actor: AnyActor, onAction?: (action: ResolvedAction) => void): void {
-  const { _actorScope: scope, _syncSnapshot: reportsSnapshots } = internalsOf(actor);
-  const execute = scope.actionExecutor;
-  scope.actionExecutor = (action) => {
-    onAction?.(action);
-    if (!INTERNAL_ACTIONS.test(action.type)) return;
-    const { system = actor.system } = Object(Object(action.params).to);
-    if (system === actor.system) execute(action);
-  };
-  if (runsMachine(actor)) return;
-  let isStarted = false;
-  actor.start = () => {
-    if (reportsSnapshots && !isStarted)
-      actor._parent?.send({ type: `xstate.snapshot.${actor.id}`, snapshot: actor.getSnapshot() });
-    isStarted = true;
-    return actor;
-  };
-  internalsOf(actor)._send = () => {};
-}
+export class Sandbox {
+  readonly #subject: Subject;
+  readonly #host = new Host(this.#createPolicy());
+  /** Never started. It lets the machine use `sendParent`, and keeps XState from throwing the machine's error later. */
+  readonly #parent: AnyActor;
+  #root!: AnyActor;
+  #step = createStep(pendingOf(undefined));
+  #isStepping = false;
+  #hasChildren = false;
+  /** The function that has restored the present state of the actors. */
+  #current: unknown;
+  /** The true snapshots of the children, while they show those from the middle of a step. */
+  #hidden: Shown = [];
 
-/** Calls a function just before the first start of an actor. XState may call `start` twice. */
-export function beforeStart(actor: AnyActor, notify: () => void): void {
-  const { start } = actor;
-  actor.start = () => {
-    actor.start = start;
-    notify();
-    return actor.start();
-  };
+  constructor(subject: Subject) {
+    this.#subject = subject;
+    this.#parent = this.#host.createRoot(
+      createActor,
+      fromTransition(() => null, null),
+    );
+    const { system } = this.#parent;
+    const { get } = system;
+    system.get = (systemId) => {
+      if (get(systemId) === undefined) this.#step.absentId = String(systemId);
+      return get(systemId);
+    };
+  }
+
+  /** @param from the actor starts in this snapshot, with the timers and invocations of its states */
+  start(input: unknown, from?: AnyMachineSnapshot, enter = resume): AnyMachineSnapshot {
+    const { machine } = this.#subject;
+    const event = watchFields(
+      { type: 'xstate.resume' },
+      describeFieldsOf('the event before it', 'fromState'),
+    );
+    const logic: AnyStateMachine = Object.create(machine);
+    if (from) logic.getInitialSnapshot = (scope) => enter(machine, from, event, scope);
+    // XState's own start throws if an invocation has no implementation.
+    logic.start = (snapshot) => machine.start({ ...snapshot, children: listActors(snapshot) as never });
+    return this.#run(undefined, () =>
+      createActor(logic, { id: machine.id, input, parent: this.#parent }).start(),
+    );
+  }
+
+  send(before: AnyMachineSnapshot, event: AnyEventObject): AnyMachineSnapshot {
+    pendingOf(before).rewind?.();
+    setLogic(this.#root, this.#root.logic, { ...before });
+    const step = createStep(pendingOf(before), event);
+    this.#step = step;
+    const { fired } = step.scheduler;
+    const id = fired ? undefined : endedChildOf(event.type);
+    const child = id && listActors(before).find((one) => one.id === id && isActive(one));
+    if (id !== undefined && !child) step.ended.add(id);
+    return this.#run(before, () => {
+      if (!child) return (fired?.target ?? this.#root).send(fired?.event ?? event);
+      step.result = event;
+      child.send({
+        type: END,
+        status: event.type.startsWith('xstate.done.') ? 'done' : 'error',
+        result: event,
+      } as AnyEventObject);
+    });
+  }
+
+  /** Describes what a running child waits for, and has not got in any run. */
+  listUndelivered(child: AnyActor): string[] {
+    const { delivered, awaited } = this.#subject;
+    const all = listAwaited(child).map((type) => describeChildState(toChild(child).name, type));
+    return all.filter((one) => !delivered.has(one) && awaited.add(one));
+  }
+
+  /** Whether `listUndelivered` has named something that a later step has delivered. */
+  get hasLearned(): boolean {
+    return [...this.#subject.awaited].some((one) => this.#subject.delivered.has(one));
+  }
+
+  #run(before: AnyMachineSnapshot | undefined, act: () => void): AnyMachineSnapshot {
+    const step = this.#step;
+    const { stamps } = pendingOf(before);
+    let { seeded } = pendingOf(before);
+    let seed: number | undefined;
+    [this.#isStepping, this.#current] = [true, undefined];
+    try {
+      withFixedReadings(
+        act,
+        () => step.scheduler.readClock(),
+        () => (seed ??= findFreeSeed(seeded, before)),
+      );
+    } finally {
+      this.#isStepping = false;
+    }
+    const after = snapshotOf(this.#root) as unknown as AnyMachineSnapshot;
+    if (step.endless) throw step.endless;
+    // In an application, the machine may be part of a larger system.
+    if (after.status === 'error' && step.absentId !== undefined)
+      noteMissing(`the actor with the systemId "${step.absentId}" (invoke it in the machine)`);
+    if (after.status === 'error' && (!step.isUnhandled || step.hasChildThrown)) throw after.error;
+    const restore = this.#host.checkpoint();
+    const rewind = this.#toRewind(restore);
+    this.#current = rewind;
+    if (seed !== undefined) seeded = recordSeed(seeded, seed, before, after);
+    const { timers, scheduled } = step.scheduler.finish(step.record);
+    const ended = [...step.ended].filter(
+      (id) =>
+        !after.children[id] &&
+        (id in after.children ||
+          activeNodes(after).some(({ invoke }) => invoke.some((one) => one.id === id))),
+    );
+    const shared = {
+      timers,
+      scheduled,
+      ended,
+      seeded,
+      stamps,
+      sandbox: this,
+      hasChildren: this.#hasChildren,
+      last: step.record,
+    };
+    step.record.passed = step.snapshots.slice(0, -1).map(({ snapshot, children }) => {
+      const showChildren = () => {
+        restore();
+        this.#hidden = children.map(([child]) => [child, snapshotOf(child)]);
+        show(children);
+      };
+      return withPending(snapshot, { ...shared, rewind: this.#toRewind(showChildren) });
+    });
+    return withPending(after, { ...shared, rewind });
+  }
+
+  #toRewind(restore: () => void): () => void {
+    const rewind = () => {
+      if (this.#isStepping || this.#current === rewind) return;
+      show(this.#hidden.splice(0));
+      restore();
+      this.#current = rewind;
+    };
+    return rewind;
+  }
+
+  #createPolicy(): HostPolicy {
+    return {
+      onCreate: (actor) => {
+        if (parentOf(actor) === undefined) return;
+        if (parentOf(actor) === this.#parent) this.#root = actor;
+        else this.#control(actor);
+      },
+      onStart: (actor) => {
+        if (parentOf(actor) !== this.#root) return;
+        const { id, name } = toChild(actor);
+        const isReplaced = (Object(snapshotOf(this.#root).children)[id] ?? actor) !== actor;
+        this.#step.record.children.push({ id, name, input: actor.options.input, isReplaced });
+      },
+      onEvent: (target, event) => this.#admit(target, event),
+      onMicrostep: (actor, taken, snapshot) => {
+        if (actor === this.#root) {
+          this.#step.isUnhandled = snapshot.status === 'error';
+          return this.#subject.onMicrostep?.(taken, snapshot);
+        }
+        if (++this.#step.counts.microsteps > MAX_MICROSTEPS)
+          throw new Error(
+            `child machines take more than ${formatNumber(MAX_MICROSTEPS)} microsteps in one step`,
+          );
+      },
+      onSnapshot: (actor, snapshot) => {
+        if (actor !== this.#root) return;
+        this.#step.snapshots.push({
+          snapshot,
+          children: listDescendants(snapshot).map((one) => [one, snapshotOf(one)]),
+        });
+      },
+      onEmit: (actor, event) => this.#step.record.emitted.push({ event, owner: this.#nameOf(actor) }),
+      onEnd: (actor) => {
+        this.#step.scheduler.cancelAll(actor);
+        const snapshot = snapshotOf(actor);
+        if (actor === this.#root || snapshot.status !== 'error' || END in snapshot) return;
+        // A child may throw only because it lacks a browser, an implementation or the effect of a custom action.
+        this.#step.hasChildThrown = true;
+        noteMissing(
+          `a child "${toChild(actor).name}" that does not throw "${messageOf(snapshot.error)}" (\`machine.provide\`)`,
+        );
+      },
+      runAction: (actor, action, execute) => {
+        if (actor === this.#root) this.#record(action);
+        else if (isUnimplemented(action)) noteMissing(describeUnprovided('actor', Object(action.params).src));
+        if (INTERNAL_ACTIONS.test(action.type)) execute(action);
+      },
+      schedule: (source, target, event, delayMs, sendId) => {
+        const owner = this.#nameOf(source);
+        if (this.#includes(target))
+          this.#step.scheduler.schedule({ source, target, owner, event, delayMs, sendId });
+        else this.#step.scheduler.release(source, sendId);
+      },
+      cancel: (source, sendId) => this.#step.scheduler.cancel(source, sendId),
+    };
+  }
+
+  #nameOf(actor: AnyActor): string | undefined {
+    return actor === this.#root ? undefined : toChild(actor).name;
+  }
+
+  /** Any other actor belongs to the application. */
+  #includes(actor: AnyActor): boolean {
+    return actor?.system === this.#parent.system && actor !== this.#parent;
+  }
+
+  #admit(target: AnyActor, event: AnyEventObject): AnyEventObject | null {
+    const step = this.#step;
+    if (!this.#isStepping || step.endless || !this.#includes(target)) return null;
+    const isOwn = target === this.#root;
+    for (let child = target; child !== this.#root; child = parentOf(child)!)
+      this.#subject.delivered.add(describeChildState(toChild(child).name, event.type));
+    const most = Math.min(
+      (isOwn && this.#subject.machine.options?.maxIterations) || MAX_MICROSTEPS,
+      MAX_MICROSTEPS,
+    );
+    if (step.counts[isOwn ? 'own' : 'events']++ > most)
+      step.endless = new Error(
+        `actors send more than ${formatNumber(most)} events in one step, such as "${event.type}"`,
+      );
+    // The machine gets the test's own event, which notes the reads of missing data.
+    return isOwn && event.type === step.result?.type ? step.result : event;
+  }
+
+  #record({ type, params, exec }: ResolvedAction): void {
+    const { record, ended } = this.#step;
+    // XState reports an inline function under the name of that function.
+    if (exec === undefined || exec === this.#subject.machine.implementations.actions[type])
+      record.actions.push({ type, params });
+    else if (type === 'xstate.stopChild') record.stopped.push(params);
+    else if (isUnimplemented({ type, params })) {
+      const earlier = record.children.length;
+      // An invocation without an implementation counts as a call, too. A macrostep may leave its state, or enter it twice.
+      scopeOf(this.#root).defer(() => {
+        const snapshot = this.#root.getSnapshot();
+        const child = listChildren(snapshot).find(({ id }) => id === Object(params).id);
+        ended.delete(Object(params).id);
+        if (
+          child &&
+          snapshot.status === 'active' &&
+          !record.children.slice(earlier).some(({ id }) => id === child.id)
+        )
+          record.children.push({ id: child.id, name: child.name, input: undefined });
+      });
+    }
+  }
+
+  /** Lets the test end a child, and notes each read of a part of its snapshot that the search does not know. */
+  #control(child: AnyActor): void {
+    const { logic } = child;
+    this.#hasChildren = true;
+    child.logic = toControlled(logic);
+    const { name } = toChild(child);
+    const listUnknown = (snapshot: object) => {
+      if (!isStub(logic) && !(END in snapshot)) return this.listUndelivered(child);
+      return ['promise', 'callback'].includes(detectInvocationKind(logic)!) ? [] : [describeChildState(name)];
+    };
+    const get = (snapshot: object, field: string | symbol) => {
+      if (STATE_FIELDS.has(field)) listUnknown(snapshot).forEach(noteMissing);
+      const { [END]: result, status } = Object(snapshot);
+      return Reflect.get(
+        result && field === (status === 'done' ? 'output' : 'error') ? result : snapshot,
+        field,
+      );
+    };
+    child.getSnapshot = () => snapshotOf(child) && new Proxy(snapshotOf(child), { get });
+  }
 }

@@ -62,6 +62,12 @@ function listConstraints(visits: readonly Visit[]): Constraint[] {
       precede(timer, (fired === undefined ? timer.delayMs > 0 : isOlder) ? 1 : 0);
     }
     if (via?.isLate) continue;
+    const { readingMs } = pendingOf(state).last;
+    if (readingMs !== undefined)
+      constraints.push(
+        { earlier: 0, later: step, gapMs: readingMs },
+        { earlier: step, later: 0, gapMs: -readingMs },
+      );
     previous = running;
     running = advance(running, state, step);
     const next = visits[step + 1]?.via;

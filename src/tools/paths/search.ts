@@ -1,15 +1,23 @@
 import type { AnyEventObject, AnyMachineSnapshot, AnyStateMachine } from 'xstate';
 import { messageOf } from '../../core/util/format.ts';
 import { listChildren } from './children.ts';
+import { chooseTime, formatTime, tryTimes, withFixedReadings } from './clock.ts';
 import { isExample, isPromise, listAbandoned } from './events.ts';
-import { Goals } from './goals.ts';
+import { addNew, Goals } from './goals.ts';
+import {
+  listContexts,
+  omitStamps,
+  serializeControlState,
+  serializeSystem,
+  serializeTimes,
+} from './identity.ts';
 import { InPlaceChanges } from './in-place.ts';
 import { listLateVisits } from './late.ts';
 import { trackMissing, watchFields } from './missing.ts';
 import type { PartialModel } from './model.ts';
-import { type Pending, pendingOf, serializePending, timerOf, withPending } from './pending.ts';
+import { type Pending, pendingOf, timerOf, withPending } from './pending.ts';
 import { isRecorded, listEventless, occasionOf, type Runner, type Trace } from './runner.ts';
-import { FieldValues, serializeControlState } from './serialize.ts';
+import { FieldValues } from './serialize.ts';
 import { isOwnChart } from './stepper.ts';
 import type { Timers } from './timers.ts';
 import { listMoves, type Move, type Visit } from './visit.ts';
@@ -38,6 +46,11 @@ const WORK_PER_ZONE = 5;
 const WORK_PER_TIMER_TRIPLE = 0.05;
 /** After so many returns to a known state with other times, the search merges the zones of each state. */
 const MAX_EXACT_ZONES = 500;
+/** The further work, for each of `maxStates`, on the states that differ from known ones only in their times. */
+const WORK_FOR_TIMES = 300;
+const DEFAULT_TIME_STATES = 2000;
+/** For each of `maxStates`. The states of children multiply the visits of each state. */
+const MAX_VISITS_WITH_CHILDREN = 10;
 /** A machine may start another timer at each click. The search returns to a known state with at most so many per event. */
 export const MAX_TIMERS_PER_EVENT = 2;
 /** Ends a loop of timers without a delay. */
@@ -51,6 +64,8 @@ export class Search {
   readonly visits: Visit[] = [];
   /** The paths that end with something new: a transition, a guard's result, a state or an example. With `all`, every path. */
   readonly paths: PathEnd[] = [];
+  /** With `toState`, the first visit of each state in which the machine can wait. */
+  readonly firstVisits = new Map<string, Visit>();
   /** The last new state for each input. */
   readonly farthest: Visit[] = [];
   /** The ids and logic names of all children. */
@@ -65,7 +80,12 @@ export class Search {
   readonly inPlace: InPlaceChanges;
   /** The types of the delayed events whose further copies the search has not followed. */
   readonly crowdedEvents = new Set<string>();
+  /** The known states with other times, which wait until no new state is left. Some may remain. */
+  readonly postponed: Visit[] = [];
   isCutOff = false;
+  readsClock = false;
+  /** Whether the time has decided a step or an invariant. */
+  dependsOnTime = false;
   /** Whether any step has thrown, with or without missing data. */
   hasBlockedSteps = false;
   readonly #runner: Runner;
@@ -79,6 +99,7 @@ export class Search {
   /** The state of each visit, with its running timers and ended children. */
   readonly #places = new Map<Visit, string>();
   readonly #expandedPlaces = new Set<string>();
+  readonly #knownTimes = new Set<string>();
   #work = 0;
   #zoneReturns = 0;
 
@@ -104,14 +125,26 @@ export class Search {
   }
 
   #run(sought: readonly string[] | null): void {
-    const maxWork = Math.max(this.#maxStates, getDefaultMaxStates(this.model)) * WORK_PER_STATE;
+    let maxWork = Math.max(this.#maxStates, getDefaultMaxStates(this.model)) * WORK_PER_STATE;
     for (const input of this.#inputs.keys()) this.#take({ input, depth: 0, via: null }, false);
-    for (const from of this.visits) {
+    this.#expand(0, maxWork, sought);
+    const extraWork = (this.model.maxStates ?? DEFAULT_TIME_STATES) * WORK_FOR_TIMES;
+    const endOfWork = this.#work + extraWork;
+    maxWork += 2 * extraWork;
+    while (this.postponed.length > 0 && !this.isCutOff && this.#work < endOfWork)
+      this.#expand(this.visits.push(this.postponed.shift()!) - 1, maxWork, sought);
+  }
+
+  /** Takes the steps of the visits from an index on, including those that it adds. */
+  #expand(first: number, maxWork: number, sought: readonly string[] | null): void {
+    for (let index = first; index < this.visits.length; index += 1) {
+      const from = this.visits[index]!;
       // Beyond its limit, the search goes on only where it has found something new, to cover the rest of the chart.
       const isSatisfied = sought?.every((goal) => this.goals.includes(goal)) ?? false;
       this.isCutOff ||= !isSatisfied && this.#work + 2 * this.values.characters > maxWork;
       if ((isSatisfied || this.isCutOff) && !this.#novel.has(from)) continue;
       for (const { id, name } of listChildren(from.state)) this.actorNames.add(id).add(name);
+      if (isTarget(this.model, from)) continue;
       const isFirstVisit = from.timing === 'settled' && this.#isFirstAtPlace(from, '');
       const possible = this.#runner.eventsIn(from.state);
       for (const event of possible) this.#take(follow(from, event, possible), isFirstVisit);
@@ -119,19 +152,20 @@ export class Search {
   }
 
   #isFirstAtPlace(visit: Visit, purpose: string): boolean {
-    if (!this.model.all) return false;
-    const key = `${purpose} ${this.#places.get(visit)}`;
-    return this.#expandedPlaces.size < this.#expandedPlaces.add(key).size;
+    return this.model.all === true && addNew(this.#expandedPlaces, `${purpose} ${this.#places.get(visit)}`);
   }
 
   /** @param isWanted whether the step gets a path even if it does nothing new */
   #take(move: Move, isWanted: boolean): void {
-    for (const { visit, trace } of this.#compute(move)) {
+    for (const [index, { visit, trace }] of this.#compute(move).entries()) {
       const goals = this.goals.cover(visit, trace);
       const isNovel = this.goals.approachesDone(visit) || goals.length > 0 || move.via === null;
-      for (const state of pendingOf(visit.state).last.passed) this.#checkInvariants({ ...visit, state });
-      this.#checkInvariants(visit);
-      const isKept = isWanted || (move.via === null ? trace.assumes.length > 0 : goals.length > 0);
+      for (const state of pendingOf(visit.state).last.passed)
+        this.#checkInvariants({ ...visit, state }, true);
+      this.#checkInvariants(visit, false);
+      const isAtOtherTime = index > 0 && trace.assumes.length === 0;
+      const isKept =
+        (isWanted && !isAtOtherTime) || (move.via === null ? trace.assumes.length > 0 : goals.length > 0);
       const end = isKept ? this.#settle({ visit, goals }) : null;
       if (end !== null) this.paths.push(end);
       const added = this.#add(visit, isNovel);
@@ -169,15 +203,17 @@ export class Search {
     const trigger =
       via === null ? { input: this.#inputs[input] } : { state: via.from.state, event: via.event };
     const earlier = via?.from.missing ?? [];
-    const context = via === null ? this.model.machine.config.context : via.from.state.context;
+    const first = this.model.fromState?.context ?? this.model.machine.config.context;
     return this.inPlace
-      .watch(Object(context), () => this.#runner.run(trigger))
+      .watch(via === null ? [Object(first)] : listContexts(via.from.state), () => this.#runner.run(trigger))
       .flatMap((outcome) => {
         const { trace } = outcome;
         this.#work += WORK_PER_CHILD * Object.keys(via?.from.state.children ?? {}).length;
         this.#work += WORK_PER_TIMER_TRIPLE * pendingOf(via?.from.state).timers.running.length ** 3;
         this.#work += WORK_PER_MICROSTEP * trace.microsteps.length;
         for (const one of trace.missing) if (!this.missing.has(one)) this.missing.set(one, move);
+        this.readsClock ||= trace.atMs !== undefined;
+        this.dependsOnTime ||= trace.dependsOnTime === true;
         if ('state' in outcome) {
           const { state } = outcome;
           const missing = trace.missing.size === 0 ? earlier : [...new Set([...earlier, ...trace.missing])];
@@ -193,7 +229,11 @@ export class Search {
         const isExcused = earlier.length > 0 && !isExample(via!.event) && !this.#throwsWithAnyData(via!);
         const failures = isExcused ? this.excused : this.failures;
         if (!failures.has(key))
-          failures.set(key, { text: `A step throws: ${messageOf(cause)}`, step: move, cause });
+          failures.set(key, {
+            text: `A step throws${formatTime(trace.atMs)}: ${messageOf(cause)}`,
+            step: move,
+            cause,
+          });
         return [];
       });
   }
@@ -217,20 +257,35 @@ export class Search {
     return promises.length > 0 ? promises : via.from.abandoned;
   }
 
-  #checkInvariants(step: Visit): void {
+  /** @param isPassed whether the machine leaves the state at once. Otherwise, the invariants must hold while it waits */
+  #checkInvariants(step: Visit, isPassed: boolean): void {
     const missing = new Set<string>();
+    const readMs = () => {
+      const { span } = pendingOf(step.state).timers.beforeDue();
+      return chooseTime(isPassed ? [span[0], span[0]] : span);
+    };
     for (const [name, holds] of Object.entries(this.model.invariants ?? {})) {
       const subject = `The invariant "${name}"`;
       if (this.failures.has(subject)) continue;
-      try {
-        // The context may hold an event or an error that has no example.
-        const result: unknown = trackMissing(missing, () => holds(step.state));
-        if (result && !(result instanceof Promise)) continue;
-        const text = result === false ? 'does not hold' : `returns ${String(result)}, and must return true`;
-        this.failures.set(subject, { text: `${subject} ${text}`, step });
-      } catch (cause) {
-        this.failures.set(subject, { text: `${subject} throws: ${messageOf(cause)}`, step, cause });
-      }
+      const check = (): Omit<Failure, 'step'> | null => {
+        try {
+          // The context may hold an event or an error that has no example.
+          const result: unknown = trackMissing(missing, () =>
+            withFixedReadings(() => holds(step.state), readMs),
+          );
+          if (result && !(result instanceof Promise)) return null;
+          return {
+            text: result === false ? 'does not hold' : `returns ${String(result)}, and must return true`,
+          };
+        } catch (cause) {
+          return { text: `throws: ${messageOf(cause)}`, cause };
+        }
+      };
+      const samples = tryTimes(check, (result) => String(result === null));
+      this.dependsOnTime ||= samples[0]!.atMs !== undefined;
+      const { result, atMs } = samples.find((sample) => sample.result !== null) ?? {};
+      if (result)
+        this.failures.set(subject, { ...result, text: `${subject} ${result.text}${formatTime(atMs)}`, step });
     }
     for (const one of missing) if (!this.missing.has(one)) this.missing.set(one, step);
   }
@@ -239,7 +294,7 @@ export class Search {
   #add(visit: Visit, isNovel: boolean): Visit | null {
     const { input, state, timing } = visit;
     const { serialize, maxValues } = this.model;
-    const numbers = serialize ? null : this.values.numbersOf(state.context, maxValues);
+    const numbers = serialize ? null : this.values.numbersOf(omitStamps(state), maxValues);
     const key = `${input} ${serialize ? serialize(state) : serializeControlState(state, maxValues !== undefined) + JSON.stringify(numbers)}`;
     const known = this.#known.get(key) ?? new Map<string, readonly Timers[]>();
     const pending = pendingOf(state);
@@ -248,26 +303,43 @@ export class Search {
       this.crowdedEvents.add(crowded);
       return null;
     }
-    const running = serializePending(pending, Boolean(serialize ?? maxValues));
-    const variant = `${running} ${timing} ${visit.missing.length > 0} ${idsOf(visit.abandoned)}`;
+    const running = serializeSystem(state, this.model);
+    const isTimed = pending.timers.readingMs !== null;
+    const variant = `${running} ${timing} ${visit.missing.length > 0} ${idsOf(visit.abandoned)} ${isTimed}`;
     const zones = known.get(variant) ?? [];
     if (known.size === 0 || this.#isRecorded) this.#work += key.length + WORK_PER_ZONE * zones.length;
-    if (zones.some((zone) => zone.includes(pending.timers))) return null;
+    const isKnown = zones.some((zone) => zone.includes(pending.timers));
+    const isExact = zones.length === 0 || this.#zoneReturns < MAX_EXACT_ZONES;
+    const hasNewTimes = isTimed && addNew(this.#knownTimes, `${key} ${variant} ${serializeTimes(state)}`);
+    // A merged zone would give wrong readings of the clock.
+    if (isKnown || (isTimed && !isExact)) {
+      if (hasNewTimes) this.postponed.push(visit);
+      if (hasNewTimes && this.model.all) this.#places.set(visit, `${key} ${running}`);
+      return null;
+    }
     this.isCutOff ||= known.size === 0 && this.states >= this.#maxStates;
+    this.isCutOff ||=
+      pending.hasChildren === true && this.visits.length >= MAX_VISITS_WITH_CHILDREN * this.#maxStates;
     if (this.isCutOff && !isNovel) return null;
     const all = [...zones, pending.timers];
     if (zones.length > 0) this.#zoneReturns += 1;
-    const isExact = zones.length === 0 || this.#zoneReturns <= MAX_EXACT_ZONES;
     const merged = isExact ? null : all.reduce((wide, zone) => wide.widen(zone));
     const added = merged
       ? { ...visit, state: withPending(state, { ...pending, timers: merged.wait() }) }
       : visit;
     if (known.size === 0 && timing === 'settled') this.farthest[input] = added;
+    if (this.model.toState && timing === 'settled' && !this.firstVisits.has(key))
+      this.firstVisits.set(key, added);
     this.#known.set(key, known.set(variant, merged ? [merged] : all));
     if (this.model.all) this.#places.set(added, `${key} ${running}`);
     this.visits.push(added);
     return added;
   }
+}
+
+/** Whether a path has arrived in `toState`. */
+export function isTarget({ toState }: AnyModel, { state, timing }: Visit): boolean {
+  return toState !== undefined && timing === 'settled' && Boolean(toState(state));
 }
 
 function follow(from: Visit, event: AnyEventObject, possible: readonly AnyEventObject[]): Move {

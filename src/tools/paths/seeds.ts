@@ -1,5 +1,5 @@
 import type { AnyMachineSnapshot } from 'xstate';
-import { isActor } from './serialize.ts';
+import { collectValues } from './serialize.ts';
 
 /**
  * Chooses the random numbers of a step. With new numbers in each step, a machine would have endless states. With the
@@ -28,16 +28,4 @@ export function recordSeed(
     (value) => Object(value) !== value && !known.has(value),
   );
   return seeded.map((values) => values.filter((value) => known.has(value))).toSpliced(seed, 1, added);
-}
-
-/** All keys and values inside the roots. The fields of an actor would lead to its whole system. */
-export function collectValues(roots: readonly unknown[]): Set<unknown> {
-  const values = new Set(roots);
-  for (const value of values) {
-    if (typeof value !== 'object' || value === null || isActor(value)) continue;
-    const isCollection = Array.isArray(value) || value instanceof Map || value instanceof Set;
-    for (const inner of isCollection ? value : [...Object.keys(value), ...Object.values(value)])
-      values.add(inner);
-  }
-  return values;
 }

@@ -1,4 +1,6 @@
-import type { AnyActorRef, AnyMachineSnapshot } from 'xstate';
+import { isObject } from '../../core/util/containers.ts';
+import { isActorRef, lacksId } from '../../core/xstate/actors.ts';
+import { listParts } from '../search/parts.ts';
 
 /** Numbers the different values of each context field, in the order of their first occurrence. */
 export class FieldValues {
@@ -33,26 +35,6 @@ export class FieldValues {
   }
 }
 
-/**
- * The active states, the history and the children of a snapshot.
- * @param isBounded whether context fields are bounded. The ids of children often grow with them, so only their logic counts
- */
-export function serializeControlState(snapshot: AnyMachineSnapshot, isBounded: boolean): string {
-  const { _nodes: nodes, historyValue, children, status } = snapshot;
-  const describe = isBounded ? ({ src }: AnyActorRef) => (typeof src === 'string' ? src : '') : nameOf;
-  const idsOf = (states: typeof nodes) => states.map(({ id }) => id).sort();
-  const history = Object.entries(historyValue).map(([id, states]) => [id, idsOf(states)]);
-  const running = new Set(
-    Object.values<AnyActorRef | undefined>(children).flatMap((child) => (child ? describe(child) : [])),
-  );
-  return JSON.stringify([status, idsOf(nodes), history.sort(), [...running].sort()]);
-}
-
-/** A child without an id of its own gets a new one at each spawn. */
-function nameOf({ id, sessionId }: AnyActorRef): string {
-  return id === sessionId ? '' : id;
-}
-
 /** Numbers for the values whose state cannot be read. Two of them are equal only if they are the same object. */
 const identities = new WeakMap<object, number>();
 let identityCount = 0;
@@ -65,12 +47,18 @@ function identifyObject(value: object): number {
 /**
  * Keeps the differences that JSON loses, and that the model checker sees: classes, sets, maps, errors and `undefined`.
  * @param identify numbers the functions, and the objects whose state cannot be read
+ * @param mask replaces each other value that is no object
  */
-export function serializeExactly(root: unknown, identify = identifyObject): string {
+export function serializeExactly(
+  root: unknown,
+  identify = identifyObject,
+  mask = (leaf: unknown) => leaf,
+): string {
   // An object that lies on a cycle keeps its number. Otherwise a graph would take exponential time.
   const numbers = new Map<object, number>();
   let references = 0;
-  function serialize(value: unknown): string {
+  function serialize(given: unknown): string {
+    const value = isObject(given) ? given : mask(given);
     if (typeof value === 'string') return `${value.length}"${value}`;
     if (typeof value === 'function') return `function ${identify(value)}`;
     if (typeof value !== 'object' || value === null) return `${typeof value} ${String(value)}`;
@@ -80,28 +68,31 @@ export function serializeExactly(root: unknown, identify = identifyObject): stri
     }
     const referencesBefore = references;
     numbers.set(value, numbers.size);
-    const parts = listParts(value, identify).map(serialize);
+    const parts = listState(value, identify).map(serialize);
     if (references === referencesBefore) numbers.delete(value);
     return `${Object.getPrototypeOf(value)?.constructor?.name}(${parts.join()})`;
   }
   return serialize(root);
 }
 
-export function isActor(value: object): value is AnyActorRef {
-  return Object.hasOwn(value, 'sessionId') && 'getSnapshot' in value;
-}
-
 /** The values that make up the state of an object. */
-export function listParts(value: object, identify = identifyObject): readonly unknown[] {
-  if (Array.isArray(value) || value instanceof Set) return [...value];
-  if (value instanceof Map) return [...value.keys(), ...value.values()];
+export function listState(value: object, identify = identifyObject): readonly unknown[] {
+  if (Array.isArray(value) || value instanceof Set || value instanceof Map) return listParts(value);
   if (value instanceof URLSearchParams) return [...value];
-  // The fields of an actor lead to its whole system.
-  if (isActor(value)) return [nameOf(value)];
+  // A child without an id of its own gets a new one at each spawn.
+  if (Object.hasOwn(value, 'sessionId') && isActorRef(value)) return [lacksId(value) ? '' : value.id];
   if ('toJSON' in value && typeof value.toJSON === 'function') return [value.toJSON()];
   const fields = [...Object.keys(value), ...Object.values(value)];
   if (value instanceof Error || value instanceof RegExp) return [String(value), ...fields];
   return hasHiddenState(value) ? [identify(value)] : fields;
+}
+
+/** All keys and values inside the roots, and the roots themselves. */
+export function collectValues(roots: readonly unknown[]): Set<unknown> {
+  const values = new Set(roots);
+  for (const value of values)
+    if (isObject(value)) for (const inner of listState(value, () => 0)) values.add(inner);
+  return values;
 }
 
 /** Private fields are visible only in the source of a class. A built-in object may have internal slots. */

@@ -1,27 +1,31 @@
-import type { AnyMachineSnapshot, AnyStateMachine, EmittedFrom, SnapshotFrom } from 'xstate';
-import { createSeededReadings, withReadings } from '../../core/host/virtual-globals.ts';
+import type { AnyMachineSnapshot, AnyStateMachine, EventFromLogic, InputFrom, SnapshotFrom } from 'xstate';
 import { checkXStateVersion, listStates } from '../../core/runtime/introspection/machines.ts';
-import { type ChartStep, createStepper, type Stepper } from '../../core/runtime/step.ts';
-import { ActorStep } from './actor-step.ts';
+import { type ChartStep, createStepper } from '../../core/runtime/step.ts';
 import { typeName } from './names.ts';
-import { afterIdleStep, pendingOf } from './pending.ts';
-import { findFreeSeed, recordSeed } from './seeds.ts';
-import { type OnMicrostep, StepSystem } from './step-system.ts';
+import { afterIdleStep, listOwn, pendingOf } from './pending.ts';
+import { type OnMicrostep, Sandbox } from './sandbox.ts';
 
-export type PureStepper<M extends AnyStateMachine> = Pick<Stepper<M>, 'start' | 'step'>;
-
-/** 2030-01-01T00:00Z. Machines often test whether a timestamp is set, so it is not 0. */
-const FIXED_TIME_MS = 1_893_456_000_000;
-
-/** Calls a function while time stands still. Its random numbers come from the seed. */
-export function withFixedReadings<T>(run: () => T, seed = () => 0): T {
-  return withReadings(createSeededReadings(FIXED_TIME_MS, seed), run);
-}
+export type PureStepper<M extends AnyStateMachine> = {
+  /** @param from the snapshot to begin with, in place of the initial one */
+  start(input: InputFrom<M>, from?: SnapshotFrom<M>): ChartStep<M>;
+  step(snapshot: SnapshotFrom<M>, event: EventFromLogic<M>): ChartStep<M>;
+};
 
 /** Steps a chart of this project through its stepper, as in a node, and any other with `createXStateStepper`. */
 export function stepperOf<M extends AnyStateMachine>(machine: M): PureStepper<M> {
   checkXStateVersion(machine, machine.id);
-  return isOwnChart(machine) ? throwingAtStart(createStepper(machine)) : createXStateStepper(machine);
+  if (!isOwnChart(machine)) return createXStateStepper(machine);
+  const { start, step } = createStepper(machine);
+  return {
+    step,
+    start(input, from) {
+      const first = from ? { snapshot: from, effects: [] } : start(input);
+      // XState does not throw an error of the first step, but stores it in the snapshot.
+      const { status, error } = first.snapshot as AnyMachineSnapshot;
+      if (status === 'error') throw error;
+      return first;
+    },
+  };
 }
 
 /** Whether a machine waits for nothing, and all its actions are pure functions made by `machines/chart.ts`. */
@@ -43,49 +47,25 @@ export function isOwnChart({ root, implementations }: AnyStateMachine): boolean 
 }
 
 /**
- * Steps a machine as a started actor does, with its mailbox, but no time passes and no action with side effects is
- * executed. It reports the machine's own microsteps, and leaves a finished machine unchanged. Time and random numbers are
- * fixed, and `pendingOf` gives the timers of each snapshot.
+ * Steps a machine in a `Sandbox`. It reports the machine's own microsteps, and leaves a finished machine unchanged.
+ * `pendingOf` gives the timers of each snapshot.
  */
 export function createXStateStepper<M extends AnyStateMachine>(
   machine: M,
   onMicrostep?: OnMicrostep,
 ): PureStepper<M> {
-  const system = new StepSystem(machine.id, onMicrostep);
-
-  function run(before: AnyMachineSnapshot | undefined, take: (step: ActorStep) => void): ChartStep<M> {
-    const step = new ActorStep(machine, system, before);
-    let { seeded } = pendingOf(before);
-    let seed: number | undefined;
-    withFixedReadings(
-      () => take(step),
-      () => (seed ??= findFreeSeed(seeded, before)),
-    );
-    if (seed !== undefined) seeded = recordSeed(seeded, seed, before, step.snapshot);
-    return {
-      snapshot: step.finish(seeded, seed ?? 0) as SnapshotFrom<M>,
-      effects: step.emitted as EmittedFrom<M>[],
-    };
-  }
-
-  return throwingAtStart({
-    start: (input) => run(undefined, (step) => step.start(input)),
-    step: (snapshot, event) =>
-      (snapshot as AnyMachineSnapshot).status === 'active'
-        ? run(snapshot, (step) => step.send(event))
-        : { snapshot: afterIdleStep(snapshot) as SnapshotFrom<M>, effects: [] },
-  });
-}
-
-/** XState does not throw an error of the first step, but stores it in the snapshot. */
-function throwingAtStart<M extends AnyStateMachine>(stepper: PureStepper<M>): PureStepper<M> {
+  const subject = { machine, onMicrostep, delivered: new Set<string>(), awaited: new Set<string>() };
+  const toStep = (snapshot: AnyMachineSnapshot) =>
+    ({ snapshot, effects: listOwn(pendingOf(snapshot).last) }) as unknown as ChartStep<M>;
   return {
-    start(input) {
-      const first = stepper.start(input);
-      const { status, error } = first.snapshot as AnyMachineSnapshot;
-      if (status === 'error') throw error;
-      return first;
+    start: (input, from) => toStep(new Sandbox(subject).start(input, from)),
+    step(given: AnyMachineSnapshot, event) {
+      if (given.status !== 'active') return toStep(afterIdleStep(given));
+      // A snapshot from `resolveState` has no actor yet.
+      const snapshot = pendingOf(given).sandbox
+        ? given
+        : new Sandbox(subject).start(undefined, given, () => given);
+      return toStep(pendingOf(snapshot).sandbox!.send(snapshot, event));
     },
-    step: (snapshot, event) => stepper.step(snapshot, event),
   };
 }

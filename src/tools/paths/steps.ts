@@ -5,10 +5,12 @@ import type {
   EventFromLogic,
   SnapshotFrom,
 } from 'xstate';
+import { activeNodes } from '../../core/xstate/layout.ts';
 import { isComputedDelay } from './chart-runner.ts';
 import { listAbandoned } from './events.ts';
+import type { SearchModel } from './model.ts';
 import { stateName } from './names.ts';
-import { endedChildOf, type NamedAction, pendingOf, timerOf } from './pending.ts';
+import { endedChildOf, listOwn, type NamedAction, pendingOf, timerOf } from './pending.ts';
 import type { Assumption } from './runner.ts';
 import { listRunningTimers, schedule } from './schedule.ts';
 import type { Visit } from './visit.ts';
@@ -46,6 +48,8 @@ type EventlessTransition = { readonly source: string; readonly targets: readonly
 type Effects = {
   /** The actions that have a name. On an abstract path, parameters that a function computes are undefined. */
   readonly actions: readonly NamedAction[];
+  /** The events of `emit`. In a protocol, these are the messages of the node. An abstract path has only constant ones. */
+  readonly emitted: readonly AnyEventObject[];
   readonly started: readonly StartedActor[];
   readonly eventless: readonly EventlessTransition[];
   /** How often the path has started each actor, up to the end of this step. */
@@ -90,7 +94,7 @@ type AnyStep = (Action<AnyEventObject> | { readonly kind: 'delay'; readonly dela
  * gets a wait before it.
  */
 export function listSteps(
-  machine: AnyStateMachine,
+  { machine, listEmitted = listOwn }: SearchModel,
   visits: readonly Visit[],
 ): { readonly start: AnyOutcome; readonly steps: AnyStep[] } {
   const { timesMs } = schedule(visits);
@@ -99,11 +103,12 @@ export function listSteps(
     state,
     calls: log.counts,
     actions: [],
+    emitted: [],
     started: [],
     eventless: [],
     assumes: [],
   });
-  const start = toOutcome(visits[0]!, log);
+  const start = toOutcome(visits[0]!, log, listEmitted);
   const steps: AnyStep[] = [];
   for (const [index, visit] of visits.entries()) {
     if (visit.via === null) continue;
@@ -111,29 +116,39 @@ export function listSteps(
     const waitMs = timesMs[index]! - timesMs[index - 1]!;
     const action = toAction(machine, visit.via, waitMs, (id) => ({ ...log.find(id, isLate), isLate }));
     if (action.kind !== 'wait' && waitMs > 0) steps.push({ kind: 'wait', waitMs, ...stayIn(from.state) });
-    const outcome = isLate ? stayIn(visit.state) : toOutcome(visit, log);
+    const outcome = isLate ? stayIn(visit.state) : toOutcome(visit, log, listEmitted);
     const last = steps.at(-1);
     if (action.kind === 'wait' && waitMs === 0 && last?.kind === 'wait')
       steps.splice(-1, 1, { ...last, ...concatOutcomes(last, outcome) });
-    else steps.push({ ...action, ...outcome });
+    else steps.push(Object.assign(action, outcome));
   }
   return { start, steps };
 }
 
-function toOutcome(visit: Visit, log: CallLog): AnyOutcome {
+function toOutcome(visit: Visit, log: CallLog, listEmitted: typeof listOwn): AnyOutcome {
   const { state, assumes } = visit;
   const started = log.record(visit);
   const eventless = visit.eventless.map(({ node, transition }) => ({
     source: stateName(node),
     targets: (transition.target ?? []).map(stateName),
   }));
-  return { state, calls: log.counts, actions: pendingOf(state).last.actions, started, eventless, assumes };
+  const { last } = pendingOf(state);
+  return {
+    state,
+    calls: log.counts,
+    actions: last.actions,
+    emitted: listEmitted(last),
+    started,
+    eventless,
+    assumes,
+  };
 }
 
 function concatOutcomes(first: AnyOutcome, second: AnyOutcome): AnyOutcome {
   return {
     ...second,
     actions: [...first.actions, ...second.actions],
+    emitted: [...first.emitted, ...second.emitted],
     started: [...first.started, ...second.started],
     eventless: [...first.eventless, ...second.eventless],
     assumes: [...first.assumes, ...second.assumes],
@@ -150,7 +165,9 @@ function toAction(
   const timer = timerOf(event);
   if (timer !== undefined) {
     const { delay } =
-      from.state._nodes.flatMap(({ after }) => after).find((one) => one.eventType === type) ?? {};
+      activeNodes(from.state)
+        .flatMap(({ after }) => after)
+        .find((one) => one.eventType === type) ?? {};
     const isTimed = waitMs > 0 || listRunningTimers(from.state).includes(timer);
     return !isTimed && isComputedDelay(machine, delay) ? { kind: 'delay', delay } : { kind: 'wait', waitMs };
   }

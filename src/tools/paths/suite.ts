@@ -1,4 +1,4 @@
-import { timerOf } from './pending.ts';
+import { pendingOf, timerOf } from './pending.ts';
 import { schedule } from './schedule.ts';
 import { listMoves, type Visit } from './visit.ts';
 
@@ -32,7 +32,8 @@ function descend(prefix: Prefix, key: unknown): Prefix {
 /** What distinguishes a step from the others in the same state. The search may compute the step of a timer twice. */
 function listKeys(visit: Visit): unknown[] {
   const { via, input, assumes } = visit;
-  const results = assumes.length === 0 ? [] : [JSON.stringify(assumes)];
+  const { readingMs } = pendingOf(via?.isLate ? undefined : visit.state).last;
+  const results = assumes.length === 0 && !readingMs ? [] : [JSON.stringify([assumes, readingMs])];
   if (via === null) return [...results, input];
   const timer = timerOf(via.event);
   if (timer === undefined || !via.isLate) return [...results, timer ?? via.event];

@@ -1,27 +1,32 @@
-/**
- * Decides which of an actor's running timers can fire next, if other events may arrive at any time. The possible times
- * form a zone of a timed automaton, stored as a difference bound matrix (Bengtsson and Yi, "Timed Automata: Semantics,
- * Algorithms and Tools", 2004, section 4).
- */
+import { type Bounds, deriveBounds, restrict, withRow } from '../search/bounds.ts';
 
 export type Timer = { readonly id: string; readonly delayMs: number };
 
 /** `older` has the ids of the running timers that have certainly started before this one. They win a tie. */
 type RunningTimer = Timer & { readonly older: readonly string[] };
 
-/** `[i][j]` is the maximum of time `i` minus time `j`, in ms. Time 0 is now, and time `i + 1` is when timer `i` is due. */
-type Bounds = readonly (readonly number[])[];
+/** The earliest and the latest possible time, in ms since the start. */
+export type Span = readonly [earliestMs: number, latestMs: number];
 
-/** The running timers of an actor, and what is known about their due times. Immutable. */
+/** The moments of the bounds: now, the latest reading of the clock or else the start, and when each timer is due. */
+const [NOW, READING, FIRST_DUE] = [0, 1, 2];
+
+/**
+ * The running timers of an actor, and what is known about the time. It decides which timer can fire next, if other events
+ * may arrive at any time. Immutable.
+ */
 export class Timers {
-  static readonly NONE = new Timers([], [[0]]);
+  static readonly NONE = new Timers([], deriveBounds([[0]], Array(2).fill({ base: 0, delayMs: 0 })), null);
   /** Ordered by id. */
   readonly running: readonly RunningTimer[];
-  readonly #bounds: Bounds;
+  readonly bounds: Bounds;
+  /** The latest reading of the clock; null if no step has read it. */
+  readonly readingMs: number | null;
 
-  private constructor(running: readonly RunningTimer[], bounds: Bounds) {
+  private constructor(running: readonly RunningTimer[], bounds: Bounds, readingMs: number | null) {
     this.running = running;
-    this.#bounds = bounds;
+    this.bounds = bounds;
+    this.readingMs = readingMs;
   }
 
   /** Starts a timer now. One with an infinite delay never fires. */
@@ -30,48 +35,67 @@ export class Timers {
     const delayMs = toWholeMs(givenMs);
     const older = this.running.map((timer) => timer.id);
     const index = older.filter((other) => other < id).length;
-    const rows = this.#bounds.map((row) => row.toSpliced(index + 1, 0, row[0]! - delayMs));
-    const own = rows[0]!.map((ms) => ms + delayMs);
-    return new Timers(
+    const moments = this.#moments.toSpliced(FIRST_DUE + index, 0, { base: NOW, delayMs });
+    return this.#with(
+      deriveBounds(this.bounds, moments),
       this.running.toSpliced(index, 0, { id, delayMs, older }),
-      rows.toSpliced(index + 1, 0, own),
     );
   }
 
   cancel(id: string): Timers {
-    const due = this.#timeOf(id);
-    if (due === 0) return this;
+    const due = this.#momentOf(id);
+    if (due < FIRST_DUE) return this;
     const others = this.running
-      .toSpliced(due - 1, 1)
+      .toSpliced(due - FIRST_DUE, 1)
       .map((timer) => ({ ...timer, older: timer.older.filter((other) => other !== id) }));
-    return new Timers(
-      others,
-      this.#bounds.toSpliced(due, 1).map((row) => row.toSpliced(due, 1)),
-    );
+    return this.#with(deriveBounds(this.bounds, this.#moments.toSpliced(due, 1)), others);
   }
 
   /** Whether a timer can be the next to fire. */
   canFire(id: string): boolean {
-    const due = this.#timeOf(id);
-    return due > 0 && this.#boundsOfNext(due).every((ms, other) => ms + this.#bounds[other]![due]! >= 0);
+    return this.#assumeDue(id) !== null;
   }
 
   /** Whether a timer is certainly due now, so that no time can pass. */
   get isAnyDue(): boolean {
-    return this.#bounds.some(([aheadMs], due) => due > 0 && aheadMs! <= 0);
+    return this.bounds.some(([aheadMs], due) => due >= FIRST_DUE && aheadMs! <= 0);
   }
 
   /** The other timers at the moment when this one fires. */
   fire(id: string): Timers {
-    if (!this.canFire(id)) return this.cancel(id);
-    const due = this.#timeOf(id);
-    return new Timers(this.running, tighten(this.#bounds.with(due, this.#boundsOfNext(due)))).cancel(id);
+    return this.#with(this.#assumeDue(id)).cancel(id);
   }
 
   /** Lets any amount of time pass, until the first timer is due. */
   wait(): Timers {
-    if (this.running.length === 0) return this;
-    return new Timers(this.running, tighten(this.#bounds.with(0, Array(this.#bounds.length).fill(0))));
+    const limits = this.bounds.map((_, other) => (other === READING ? Number.POSITIVE_INFINITY : 0));
+    return this.#with(withRow(this.bounds, NOW, limits));
+  }
+
+  /** Leaves out the millisecond in which a timer is due, if that is possible. A fake clock cannot stop before it fires. */
+  beforeDue(): Timers {
+    const limitOf = (other: number) =>
+      this.running[other - FIRST_DUE]?.delayMs ? -1 : Number.POSITIVE_INFINITY;
+    return this.#with(restrict(this.bounds, NOW, limitOf));
+  }
+
+  /** What the clock can show now. */
+  get span(): Span {
+    const sinceMs = this.readingMs ?? 0;
+    return [sinceMs - this.bounds[READING]![NOW]!, sinceMs + this.bounds[NOW]![READING]!];
+  }
+
+  /** The timers if the clock shows this time now. A time outside `span` says nothing about them. */
+  read(nowMs: number): Timers {
+    const passedMs = nowMs - (this.readingMs ?? 0);
+    const limit = (bounds: Bounds | null, later: number, earlier: number, ms: number) =>
+      bounds && restrict(bounds, later, (other) => (other === earlier ? ms : Number.POSITIVE_INFINITY));
+    const exact = limit(limit(this.bounds, NOW, READING, passedMs), READING, NOW, -passedMs) ?? this.bounds;
+    return new Timers(
+      this.running,
+      deriveBounds(exact, this.#moments.with(READING, { base: NOW, delayMs: 0 })),
+      nowMs,
+    );
   }
 
   /**
@@ -84,47 +108,56 @@ export class Timers {
       delayMs: Math.max(delayMs, other.running[index]!.delayMs),
       older: older.filter((one) => other.running[index]!.older.includes(one)),
     }));
-    const bounds = this.#bounds.map((row, i) =>
+    const bounds = this.bounds.map((row, i) =>
       row.map((ms, j) => {
-        const otherMs = other.#bounds[i]![j]!;
+        const otherMs = other.bounds[i]![j]!;
+        if (i === READING) return j === READING ? 0 : other.bounds[READING]![NOW]!;
+        if (j === READING) return Number.POSITIVE_INFINITY;
         if (otherMs <= ms) return ms;
-        return otherMs <= 0 ? Math.sign(otherMs) : running[i - 1]!.delayMs;
+        return otherMs <= 0 ? Math.sign(otherMs) : running[i - FIRST_DUE]!.delayMs;
       }),
     );
-    return new Timers(running, bounds);
+    return this.#with(bounds, running);
   }
 
-  /** Whether all times of another zone with the same timers are possible in this one. */
+  /** Whether all orders of another zone with the same timers are possible in this one. */
   includes(other: Timers): boolean {
     return (
-      this.#bounds.every((row, i) => row.every((ms, j) => ms >= other.#bounds[i]![j]!)) &&
+      this.bounds.every(
+        (row, i) => i === READING || row.every((ms, j) => j === READING || ms >= other.bounds[i]![j]!),
+      ) &&
       this.running.every(({ older }, index) => older.every((id) => other.running[index]!.older.includes(id)))
     );
   }
 
-  /** The index of a timer's due time in the bounds; 0 if it is not running. */
-  #timeOf(id: string): number {
-    return this.running.findIndex((timer) => timer.id === id) + 1;
+  #with(bounds: Bounds | null, running = this.running): Timers {
+    return new Timers(running, bounds ?? this.bounds, this.readingMs);
   }
 
-  /** The row of a timer that is due now, and strictly before all older ones. */
-  #boundsOfNext(due: number): number[] {
-    const { older } = this.running[due - 1]!;
-    const limits = [0, ...this.running.map(({ id }) => (older.includes(id) ? -1 : 0))];
-    return this.#bounds[due]!.map((ms, other) => Math.min(ms, limits[other]!));
+  get #moments() {
+    return this.bounds.map((_, base) => ({ base, delayMs: 0 }));
+  }
+
+  /** Less than `FIRST_DUE` if the timer is not running. */
+  #momentOf(id: string): number {
+    return FIRST_DUE + this.running.findIndex((timer) => timer.id === id);
+  }
+
+  /** The bounds if a timer is due now, and strictly before all older ones. */
+  #assumeDue(id: string): Bounds | null {
+    const due = this.#momentOf(id);
+    if (due < FIRST_DUE) return null;
+    const { older } = this.running[due - FIRST_DUE]!;
+    const limits = [
+      0,
+      Number.POSITIVE_INFINITY,
+      ...this.running.map((one) => (older.includes(one.id) ? -1 : 0)),
+    ];
+    return restrict(this.bounds, due, (other) => limits[other]!);
   }
 }
 
 /** A delay as `setTimeout` reads it. */
 export function toWholeMs(delayMs: number): number {
   return Math.max(0, Math.trunc(delayMs)) || 0;
-}
-
-/** Derives all implied bounds, by the Floyd-Warshall algorithm. */
-function tighten(given: Bounds): Bounds {
-  const bounds = given.map((row) => [...row]);
-  for (const [k, via] of bounds.entries())
-    for (const row of bounds)
-      for (let j = 0; j < row.length; j += 1) row[j] = Math.min(row[j]!, row[k]! + via[j]!);
-  return bounds;
 }

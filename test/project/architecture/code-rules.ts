@@ -48,12 +48,19 @@ export const CODE_RULES: readonly CodeRule[] = [
       'src/core/runtime/accelerate/': 'the stepper uses it to step charts',
       'src/core/maelstrom/protocol/': 'it runs the protocols of users as real actors',
       'src/server/actors/model/xstate.ts': 'it runs the machines of users as real actors',
-      'src/core/runtime/introspection/invocation-kind.ts':
-        'it steps promises and callbacks, which are no charts',
-      'src/tools/paths/actor-step.ts':
-        'it steps machines that wait for actors and delays, which the stepper would start',
-      'src/tools/paths/step-system.ts': 'it gives these machines a `self` and a parent',
-      'src/tools/paths/replay.ts': 'it compares a path with a real actor',
+      'src/tools/paths/children.ts': 'it wraps the logics of their children',
+      'src/tools/paths/sandbox.ts': 'it runs the machines of users as real actors',
+    },
+  },
+  {
+    rule: 'Private fields of XState',
+    holdsIn: everywhere,
+    forbidden:
+      /(?<!\.)\._[a-z]\w*|\b(?:_(?:nodes|parent|actorScope|syncSnapshot|processingStatus|transitions|relay|sendInspectionEvent)|idMap|actionExecutor|eventListeners)\b/g,
+    instead: 'use or add a function of src/core/xstate/',
+    except: {
+      'src/core/xstate/': 'it has these functions',
+      'src/core/host/loader/': "it uses the private fields of Node's modules",
     },
   },
   {
@@ -76,7 +83,6 @@ export const CODE_RULES: readonly CodeRule[] = [
       'src/client/wire/rich-json.ts': 'it sends dates',
       'src/client/platform.ts': 'it has the clock of a library for other programs',
       'src/server/console/clock.ts': 'it has the clock of a page',
-      'src/tools/paths/replay.ts': 'it gives XState a virtual clock',
       'src/tools/processes/': 'it runs real processes in real time',
     },
   },

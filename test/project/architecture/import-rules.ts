@@ -30,6 +30,7 @@ const SERVER = [
 
 /** The first folders of src/tools/, in the same kind of order. They test a protocol or a machine. */
 const TESTING = [
+  'search',
   'histories',
   'paths',
   'faults',
@@ -55,7 +56,7 @@ const UI = ['charts', 'inspect', 'play'];
 const PORTABLE = [
   '^src/core/(xstate|util|runtime|wire|storage|replica|trace)/',
   '^src/client/',
-  '^src/tools/(histories|paths|faults|workloads|monitor|simulator|report/(draw|page)|lab)/',
+  '^src/tools/(search|histories|paths|faults|workloads|monitor|simulator|report/(draw|page)|lab)/',
   '^src/tools/ui/(charts|play|inspect/page)/',
   '^src/server/(util|wire|actors|stores/raft/(keys|state)|console|testing/simulator)/',
 ];
@@ -211,7 +212,7 @@ export const IMPORT_RULES: readonly IForbiddenRuleType[] = [
     name: 'independent-checkers',
     comment: 'the checkers of histories share no code with what they check, so one bug cannot hide in both',
     from: { path: '^src/tools/histories/' },
-    to: { path: '^(src|machines)/', pathNot: '^src/tools/histories/' },
+    to: { path: '^(src|machines)/', pathNot: '^src/tools/(histories/|search/components)' },
   },
   {
     name: 'independent-client',

@@ -1,7 +1,8 @@
 import { expect, it } from 'vitest';
 import * as xstate from 'xstate';
 import { accelerate } from '../../../src/core/runtime/accelerate/accelerate.ts';
-import { MODULE_MACHINES, watchMachines } from '../../../src/core/runtime/introspection/machines.ts';
+import { MODULE_MACHINES } from '../../../src/core/runtime/introspection/machines.ts';
+import { watchMachines } from '../../../src/core/xstate/watch-machines.ts';
 import { ActorTypes } from '../../../src/server/actors/model/actor-types.ts';
 
 /**

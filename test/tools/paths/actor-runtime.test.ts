@@ -97,7 +97,8 @@ describe('a child machine', () => {
   it.each([
     ['an eventless transition', { always: 'b' }, ['open, done', 'open, cancelled']],
     ['a raised event', { entry: raise({ type: 'go' }), on: { go: 'b' } }, ['open, done', 'open, cancelled']],
-    ['a timer that its parent does not notice', { after: { 5: 'b' } }, ['open, done', 'open, cancelled']],
+    ['a timer', { after: { 5: 'b' } }, ['open, signIn after 5 ms, done', 'open, cancelled']],
+    ['a timer that ends it', { after: { 5: 'end' } }, ['open, signIn after 5 ms', 'open, cancelled']],
     ['its end', { always: 'end' }, ['open', 'abstract: open, cancelled']],
     [
       'an event to its parent',
@@ -127,7 +128,6 @@ describe('a child machine', () => {
   it('sends nothing to a running actor of the application, and neither does its parent', () => {
     const store = createActor(fromTransition((count: number) => count + 1, 0)).start();
     const entry = sendTo(store, { type: 'save' });
-    // With a timer in the child, a started actor takes the path, too.
     const src = create({ entry, after: { 5: {} } });
     const machine = create({
       initial: 'a',
@@ -139,7 +139,7 @@ describe('a child machine', () => {
   it('makes a path abstract if its eventless transitions never end without its input', () => {
     const guard = ({ context }: { context: { left: number } }) => context.left !== 0;
     const always = { guard, actions: assign({ left: ({ context }) => context.left - 1 }) };
-    expect(namesOf(createPage({ always }))).toContain('abstract: open, done [signIn is a stub]');
+    expect(namesOf(createPage({ always }))).toContain('abstract: open, done');
   });
 
   it('does not run again for the paths of a search that has failed', () => {
@@ -155,7 +155,7 @@ describe('a child machine', () => {
     expect(countStarts(100)).toBe(countStarts(10));
   });
 
-  it('makes a path abstract if it would interfere later, and a stub makes it real', () => {
+  it('replies in the step that asks it, and a stub leaves its reply to the test', () => {
     const echo = create({ on: { ping: { actions: sendParent({ type: 'pong' }) } } });
     const waiting = { entry: sendTo('echo', { type: 'ping' }), on: { pong: 'idle' } };
     const states = { idle: { on: { ask: 'waiting', skip: 'end' } }, waiting, end: {} };
@@ -164,9 +164,8 @@ describe('a child machine', () => {
       { actors: { echo } },
     );
     expect(pathsOf(machine)).toMatchObject({
-      paths: [{ name: 'skip' }, { name: 'abstract: ask, pong [echo is a stub]' }],
-      unreached: [],
-      report: expect.stringMatching(/^The child machine "echo" .* the path "ask"/),
+      paths: [{ name: 'ask', state: { value: 'idle' } }, { name: 'skip' }],
+      report: '',
     });
     expect(namesOf(machine.provide({ actors: { echo: fromCallback(() => {}) } }))).toEqual([
       'skip',
@@ -174,7 +173,7 @@ describe('a child machine', () => {
     ]);
   });
 
-  it('interferes even if it changes only the eventless transitions of a step', () => {
+  it('sends its delayed events when they are due', () => {
     const src = create({ entry: sendParent({ type: 'load' }, { delay: 1 }) });
     const load = { actions: assign({ isLoaded: true }) };
     const always = { guard: ({ context }: { context: { isLoaded: boolean } }) => !context.isLoaded, ...load };
@@ -186,14 +185,14 @@ describe('a child machine', () => {
       initial: 'a',
       states,
     });
-    expect(namesOf(machine)).toContain('abstract: after 2 ms [kid is a stub]');
+    expect(namesOf(machine)).toContain('kid after 1 ms, after 2 ms');
   });
 
   it('makes paths abstract if it fails at its start, but hides no state', () => {
     const entry = assign(() => JSON.parse('no browser'));
     const { paths, unreached, report } = pathsOf(createPage({ entry }));
-    expect([paths.map(({ kind }) => kind), unreached]).toEqual([['abstract', 'abstract'], []]);
-    expect(report).toContain('The child machine "signIn" fails');
+    expect([paths.map(({ kind }) => kind), unreached]).toEqual([['real', 'abstract', 'abstract'], []]);
+    expect(report).toContain('a child "signIn" that does not throw');
   });
 });
 

@@ -8,11 +8,11 @@ import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 
 const ROOT = fileURLToPath(new URL('../../..', import.meta.url));
 
-/** The longer example in the guide, which readers are told to copy. The others are for vitest. */
-function exampleInTheGuide(): string {
+/** An example in the guide, which readers are told to copy. The others are for vitest. */
+function exampleInTheGuide(subject = 'turnstile'): string {
   const guide = readFileSync(join(ROOT, 'docs/test-your-machines.md'), 'utf8');
   const codes = [...guide.matchAll(/^```ts\n([\s\S]*?)^```$/gm)].map(([, code]) => code);
-  const example = codes.find((code) => code?.includes("from 'node:test'"));
+  const example = codes.find((code) => code?.includes("from 'node:test'") && code.includes(subject));
   if (example === undefined)
     throw new Error('docs/test-your-machines.md should have an example for node:test');
   return example;
@@ -43,6 +43,24 @@ describe('the example in docs/test-your-machines.md', () => {
     const { status, stdout } = run(exampleInTheGuide());
     expect(stdout).toContain('turnstile | 3 of 3 | 3 of 3 | 0 of 0');
     expect(status, stdout).toBe(0);
+  });
+
+  it('tests the node of a protocol, and finds a wrong reply', () => {
+    const source = readFileSync(join(ROOT, 'examples/protocols/two-phase-commit.ts'), 'utf8');
+    const write = (name: string, text: string) =>
+      writeFileSync(join(project, `${name}.mjs`), transformSync(text, { loader: 'ts' }).code);
+    const runWith = (mine: string) => {
+      write('two-phase-commit', source);
+      write('my-commit', mine);
+      return run(exampleInTheGuide('twoPhaseCommit').replaceAll("-commit';", "-commit.mjs';"));
+    };
+    const correct = runWith(source);
+    expect(correct.status, correct.stdout).toBe(0);
+    const { status, stdout } = runWith(
+      source.replace("reply({ type: 'abort' })", "reply({ type: 'commit' })"),
+    );
+    expect(status).toBe(1);
+    expect(stdout).toMatch(/(not ok \d+ -|✖) after 5 s, inquire \{"src":"n2"\}/);
   });
 
   it('fails if its chart is wrong, and prints the events before the failure', () => {

@@ -1,4 +1,5 @@
 import {
+  type AnyActorRef,
   type AnyMachineSnapshot,
   type AnyStateMachine,
   assign,
@@ -6,6 +7,7 @@ import {
   createMachine,
   enqueueActions,
   fromPromise,
+  fromTransition,
   raise,
   sendParent,
   sendTo,
@@ -14,7 +16,7 @@ import {
 } from 'xstate';
 import type { Tape } from '../../core/runtime/accelerate/tape.ts';
 
-/** Creates machines that use the whole runtime of an actor: children, timers, the mailbox and history. */
+/** Creates machines that use the whole runtime of an actor: children, timers, clocks, the mailbox and history. */
 
 type Args = Pick<AnyMachineSnapshot, 'context'>;
 
@@ -24,6 +26,23 @@ const DELAYS_MS = [0, 1, 2, 3, 5];
 
 /** A request that the test settles with XState's own events for promises. */
 const load = fromPromise(() => new Promise(() => {}));
+
+const tally = fromTransition((count: number) => (count + 1) % 3, 0);
+
+/** The results and errors with which a test ends the children. */
+export const EXAMPLES = {
+  outputs: { load: ['one', 'two'], first: ['made'], second: ['made'] },
+  errors: { load: [new Error('offline')], first: [new Error('failed')], second: [new Error('failed')] },
+};
+
+/** All that a parent can know of a child. The state in which a test has ended a child machine is missing data. */
+function describeChild(child: AnyActorRef | undefined): string {
+  const snapshot = child?.getSnapshot() ?? {};
+  const { status, output, error } = snapshot;
+  return JSON.stringify(
+    status === 'active' ? [snapshot.value, snapshot.context] : [status, output, error?.message],
+  );
+}
 
 /** A child machine. A test ends it with the events `finish` and `fail`. */
 function randomChild(tape: Tape, depth = 0): AnyStateMachine {
@@ -52,7 +71,8 @@ function randomChild(tape: Tape, depth = 0): AnyStateMachine {
     c: {},
     end: { type: 'final' },
   };
-  return createMachine({ initial: 'a', on: { finish: '.end', fail: { actions: fail } }, states } as never);
+  const on = { finish: '.end', fail: { actions: fail } };
+  return createMachine({ initial: 'a', on, states, output: 'made' } as never);
 }
 
 /**
@@ -60,7 +80,12 @@ function randomChild(tape: Tape, depth = 0): AnyStateMachine {
  * @param mostTimers the number of actions with a delay. Their orders decide the size of a search
  */
 export function randomActor(tape: Tape, mostTimers: number): AnyStateMachine {
-  const [hasChildren, changesInPlace] = [tape.chance(1, 2), tape.chance(1, 8)];
+  const [hasChildren, changesInPlace, readsTime] = [tape.chance(1, 2), tape.chance(1, 8), tape.chance(1, 2)];
+  const readClock = tape.pick([
+    () => Date.now(),
+    () => performance.now(),
+    () => Date.parse(new Date().toISOString()),
+  ]);
   const burn = assign({ fuel: ({ context }: Args) => context.fuel - 1 });
   const withFuel = (action: unknown) =>
     enqueueActions(({ context, enqueue }) => {
@@ -120,18 +145,33 @@ export function randomActor(tape: Tape, mostTimers: number): AnyStateMachine {
       ifChild('kid', false, start(assign({ ref: ({ spawn }) => spawn('second', { id: 'kid', input: 7 }) }))),
     () => ifChild('kid', true, sendTo('kid', pickEvent(), tape.chance(1, 4) ? pickTimer() : undefined)),
     () => ifChild('kid', true, stop),
+    () => ifChild('kid', false, start(assign({ ref: ({ spawn }) => spawn('load', { id: 'kid' }) }))),
+    () =>
+      ifChild('kid', false, start(spawnChild(tape.pick(['load', 'tally']), { id: 'kid', systemId: 'it' }))),
+    () => assign({ seen: ({ context }: Args) => describeChild(context.ref) }),
+    () => assign({ seen: ({ system }) => describeChild(system.get('it')) }),
   ];
-  const pickActions = (most: number) =>
-    tape.list(most, () => tape.pick(hasChildren ? [...ownActions, ...childActions] : ownActions)());
+  const timeActions = [
+    () => assign({ since: readClock }),
+    () => assign({ seen: ({ context }: Args) => readClock() - context.since }),
+    () => assign({ seen: () => new Date().toISOString() }),
+  ];
+  const actions = [...ownActions, ...(hasChildren ? childActions : []), ...(readsTime ? timeActions : [])];
+  const pickActions = (most: number) => tape.list(most, () => tape.pick(actions)());
+  const pickGuard = (bound: number) =>
+    tape.pick([
+      ({ context }: Args) => context.n + context.marks.size > bound,
+      ...(readsTime ? [({ context }: Args) => readClock() - context.since > 2 * bound] : []),
+      ...(hasChildren ? [({ context }: Args) => describeChild(context.ref).length % 3 === bound] : []),
+    ]);
   const hasFuel = ({ context }: Args) => context.fuel > 0;
 
   function createRegion(id: string, depth: number): object {
     const targets = [...NAMES, ...(depth > 0 ? [`#${id}.past`] : [])];
     const createTransition = () => {
-      const bound = tape.below(3);
       return {
         ...(tape.chance(4, 5) && { target: tape.pick(targets), reenter: tape.chance(1, 4) }),
-        ...(tape.chance(1, 4) && { guard: ({ context }: Args) => context.n + context.marks.size > bound }),
+        ...(tape.chance(1, 3) && { guard: pickGuard(tape.below(3)) }),
         actions: pickActions(2),
       };
     };
@@ -178,9 +218,12 @@ export function randomActor(tape: Tape, mostTimers: number): AnyStateMachine {
     ? { type: 'parallel', states: { left: createRegion('left', 0), right: createRegion('right', 0) } }
     : createRegion('top', 0);
   return createMachine(
-    { ...chart, context: () => ({ n: 0, fuel: 4, kid: false, marks: new Set() }) } as never,
     {
-      actors: { load, first: randomChild(tape), second: randomChild(tape) },
+      ...chart,
+      context: () => ({ n: 0, fuel: 4, kid: false, marks: new Set(), since: readsTime ? readClock() : 0 }),
+    } as never,
+    {
+      actors: { load, tally, first: randomChild(tape), second: randomChild(tape) },
       actions: { count: assign({ n: ({ context }: Args) => (context.n + 1) % 3 }), note() {} },
     } as never,
   );

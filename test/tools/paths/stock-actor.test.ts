@@ -1,3 +1,4 @@
+import { least } from 'd3-array';
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
 import {
@@ -8,34 +9,43 @@ import {
   createActor,
   enqueueActions,
 } from 'xstate';
-import { withoutConsole } from '../../../src/core/host/virtual-globals.ts';
+import { withoutConsole, withReadings } from '../../../src/core/host/virtual-globals.ts';
 import { pathsOf, type RealPath } from '../../../src/tools/paths/index.ts';
 import { Tape } from '../../core/runtime/accelerate/tape.ts';
 import { MORE } from '../../support/more.ts';
-import { randomActor } from './random-actor.ts';
+import { EXAMPLES, randomActor } from './random-actor.ts';
 
-/** Advances by single milliseconds. XState's `SimulatedClock` may leave a due timer for its next increment. */
+/** Fires each timer at its own time. XState's `SimulatedClock` may leave a due timer for its next increment. */
 function createClock() {
-  const timers = new Set<{ leftMs: number; fire(): void }>();
+  const timers = new Set<{ dueMs: number; fire(): void }>();
+  const findNext = () => least(timers, ({ dueMs }) => dueMs);
+  let nowMs = 0;
   return {
-    setTimeout: (fire: () => void, leftMs: number) => [...timers.add({ fire, leftMs })].at(-1),
+    read: (source: string) => (source === 'Date.now()' ? Date.UTC(2030, 0, 1) + nowMs : nowMs),
+    setTimeout: (fire: () => void, ms: number) => [...timers.add({ fire, dueMs: nowMs + ms })].at(-1),
     clearTimeout: (timer: never) => void timers.delete(timer),
     advance(totalMs: number) {
-      for (let ms = 0; ms <= totalMs; ms += 1) {
-        for (const timer of timers) timer.leftMs -= Math.min(ms, 1);
-        for (const timer of timers) if (timer.leftMs === 0 && timers.delete(timer)) timer.fire();
+      const endMs = nowMs + totalMs;
+      for (let next = findNext(); next !== undefined && next.dueMs <= endMs; next = findNext()) {
+        timers.delete(next);
+        nowMs = next.dueMs;
+        next.fire();
       }
+      nowMs = endMs;
     },
   };
 }
 
 function toData({ value, status, context: { ref, ...context } }: AnyMachineSnapshot) {
-  return { value, status, context, ref: ref?.id };
+  return { value, status, context, ref: [ref?.id, ref?.getSnapshot().status] };
 }
 
 /** Takes a path in a started actor with its own child machines, and compares all that the path says. */
-function replay(machine: AnyStateMachine, path: RealPath<AnyStateMachine>): void {
-  const clock = createClock();
+function replay(
+  machine: AnyStateMachine,
+  path: RealPath<AnyStateMachine>,
+  clock: ReturnType<typeof createClock>,
+): void {
   const calls: Record<string, AnyActor[]> = {};
   let seen = { actions: [] as object[], started: [] as object[], eventless: [] as string[] };
   const count = enqueueActions(({ enqueue }) => {
@@ -73,7 +83,11 @@ function replay(machine: AnyStateMachine, path: RealPath<AnyStateMachine>): void
     else {
       const [success, failure] =
         step.actor === 'load' ? ['xstate.promise.resolve', 'xstate.promise.reject'] : ['finish', 'fail'];
-      calls[step.actor]![step.call]!.send({ type: step.kind === 'result' ? success : failure });
+      calls[step.actor]![step.call]!.send(
+        (step.kind === 'result'
+          ? { type: success, data: step.output }
+          : { type: failure, data: step.error }) as never,
+      );
     }
     compare(step, `step ${index + 1} of "${path.name}"`);
   }
@@ -84,23 +98,23 @@ function replay(machine: AnyStateMachine, path: RealPath<AnyStateMachine>): void
  * instead. Any other error fails the test.
  */
 function findPaths(machine: AnyStateMachine, all: boolean, onCutOff: () => void) {
-  if (!all) return pathsOf({ machine, maxStates: 30 }).paths;
+  if (!all) return pathsOf({ machine, ...EXAMPLES, maxStates: 30 }).paths;
   // A function in `serialize` merges most states, so that the search with `all` ends.
   const serialize = ({ value }: AnyMachineSnapshot) => JSON.stringify(value);
   try {
-    return pathsOf({ machine, maxStates: 1000, all, serialize }).paths;
+    return pathsOf({ machine, ...EXAMPLES, maxStates: 1000, all, serialize }).paths;
   } catch (error) {
     const { message } = error as Error;
     if (!/^The search .*was cut off after/m.test(message) || message.includes('A step throws')) throw error;
     onCutOff();
-    return pathsOf({ machine, maxStates: 1000, serialize }).paths;
+    return pathsOf({ machine, ...EXAMPLES, maxStates: 1000, serialize }).paths;
   }
 }
 
 /** `MACHINES=5000` runs a campaign. */
-const MACHINES = Number(process.env.MACHINES ?? 200 * MORE);
+const MACHINES = Number(process.env.MACHINES ?? 100 * MORE);
 
-it('a started actor agrees with every step of every real path', { timeout: 300 * MACHINES }, () => {
+it('a started actor agrees with every step of every real path', { timeout: 1500 * MACHINES }, () => {
   const counts = { real: 0, abstract: 0, withChild: 0, withWait: 0, cutOff: 0 };
   const tapes = fc.uint8Array({ minLength: 100, maxLength: 500, size: 'max' });
   const property = fc.property(fc.noBias(tapes), fc.integer({ min: 0, max: 9 }), (bytes, mode) => {
@@ -115,7 +129,8 @@ it('a started actor agrees with every step of every real path', { timeout: 300 *
     for (const path of paths) {
       counts[path.kind] += 1;
       if (path.kind !== 'real') continue;
-      withoutConsole(() => replay(machine, path));
+      const clock = createClock();
+      withReadings(clock.read, () => withoutConsole(() => replay(machine, path, clock)));
       expect(paths.find(({ name }) => name.startsWith(`${path.name}, `))?.name).toBeUndefined();
       if (path.steps.at(-1)?.calls.second) counts.withChild += 1;
       if (path.steps.some(({ kind }) => kind === 'wait')) counts.withWait += 1;

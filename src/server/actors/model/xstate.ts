@@ -9,7 +9,6 @@ import {
   type InspectionEvent,
 } from 'xstate';
 import type { Json } from '../../../../machines/json.ts';
-import { detectInvocationKind, RESOLVED } from '../../../core/runtime/introspection/invocation-kind.ts';
 import {
   identify,
   interceptActions,
@@ -21,6 +20,7 @@ import {
   snapshotOf,
   takenIn,
 } from '../../../core/xstate/actors.ts';
+import { detectInvocationKind, RESOLVED } from '../../../core/xstate/invocation-kind.ts';
 import { activeNodes, patchActiveNodes, statesById } from '../../../core/xstate/layout.ts';
 import { hasParentField, PLACEHOLDER_LOGIC } from '../../../core/xstate/lazy-child.ts';
 import type { InvocationKind, MachineRecord } from './record.ts';

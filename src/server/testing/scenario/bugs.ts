@@ -1,12 +1,12 @@
 import type { AnyStateMachine } from 'xstate';
 import { withoutConsole } from '../../../core/host/virtual-globals.ts';
 import { messageOf } from '../../../core/util/format.ts';
+import { withFixedReadings } from '../../../tools/paths/clock.ts';
 import { MISSING_INPUT, watchFields } from '../../../tools/paths/missing.ts';
 import type { PartialModel } from '../../../tools/paths/model.ts';
 import { timerOf } from '../../../tools/paths/pending.ts';
 import { createMachineRunner } from '../../../tools/paths/runner.ts';
 import { Search } from '../../../tools/paths/search.ts';
-import { withFixedReadings } from '../../../tools/paths/stepper.ts';
 import { listMoves } from '../../../tools/paths/visit.ts';
 import { listMachines } from '../../actors/model/actor-types.ts';
 

@@ -1,3 +1,4 @@
+import { ComponentFinder } from '../../search/components.ts';
 import type { Dependency, Graph } from './graph.ts';
 import { type ConsistencyRules, CYCLES, type CycleClass, type Order } from './models.ts';
 import { NONE } from './table.ts';
@@ -78,76 +79,31 @@ type Path = { readonly state: number; readonly edge?: number; readonly before?: 
 
 /** The searches in one graph. They share their arrays, which have an entry for each state. */
 class Search {
-  /** The number of each state's strongly connected component; 0 if it is on no cycle that the roots reach. */
-  readonly components: Int32Array;
   readonly #graph: Graph;
-  readonly #marks: Int32Array;
-  /** The states whose component is not known yet. */
-  readonly #open: Int32Array;
-  /** For each state on the current path: the state, its next edge, and the lowest visit that it reaches. */
-  readonly #path: Int32Array;
+  readonly #finder: ComponentFinder;
+  readonly components: Int32Array;
 
   constructor(graph: Graph) {
-    const states = 2 * graph.first.length;
     this.#graph = graph;
-    this.components = new Int32Array(states);
-    this.#marks = new Int32Array(states);
-    this.#open = new Int32Array(states);
-    this.#path = new Int32Array(3 * states);
+    this.#finder = new ComponentFinder(2 * graph.first.length);
+    this.components = this.#finder.components;
   }
 
-  /** Fills `components` by Tarjan's algorithm (1972), without recursion. */
   findComponents(roots: Int32Array, follow: Follow): void {
     const { first, next } = this.#graph;
-    const [components, open, path] = [this.components.fill(0), this.#open, this.#path];
-    // 0 before the visit of a state, then the number of the visit, and `finished` when its component is known.
-    const numbers = this.#marks.fill(0);
-    const finished = numbers.length + 1;
-    let [visits, opened, top] = [0, 0, -3];
-    const enter = (state: number): void => {
-      visits += 1;
-      numbers[state] = visits;
-      open[opened] = state;
-      opened += 1;
-      top += 3;
-      path[top] = state;
-      path[top + 1] = first.get(state >> 1);
-      path[top + 2] = visits;
-    };
-    const close = (state: number, component: number): void => {
-      const from = open.lastIndexOf(state, opened - 1);
-      for (let position = from; position < opened; position += 1) {
-        numbers[open[position]!] = finished;
-        if (opened - from > 1) components[open[position]!] = component;
-      }
-      opened = from;
-    };
-    for (const root of roots) {
-      if (numbers[root] === 0) enter(root);
-      while (top >= 0) {
-        const state = path[top]!;
-        const edge = path[top + 1]!;
-        const low = path[top + 2]!;
-        if (edge === NONE) {
-          top -= 3;
-          if (low === numbers[state]) close(state, low);
-          else path[top + 2] = Math.min(path[top + 2]!, low);
-          continue;
-        }
-        path[top + 1] = next.get(edge);
-        const target = follow(state, edge);
-        if (target === NONE) continue;
-        if (numbers[target] === 0) enter(target);
-        else path[top + 2] = Math.min(low, numbers[target]!);
-      }
-    }
+    this.#finder.find(
+      roots,
+      (state) => first.get(state >> 1),
+      (_state, edge) => next.get(edge),
+      follow,
+    );
   }
 
   /** @param suspects the transactions to start from, each as twice its vertex. At least one is on a cycle */
   shortestCycle(suspects: Int32Array, follow: Follow): CycleLink[] {
     const { components } = this;
     const { first, next, table } = this.#graph;
-    const visitedFrom = this.#marks.fill(NONE);
+    const visitedFrom = this.#finder.marks.fill(NONE);
     let visits = 0;
     const cycleThrough = (start: number, longest: number): Path | undefined => {
       let level: Path[] = [{ state: start }];

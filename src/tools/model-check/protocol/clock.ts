@@ -1,6 +1,7 @@
+import { type Bounds, deriveBounds, restrict, withRow } from '../../search/bounds.ts';
+
 /**
- * The timers of all nodes on a synchronous network, where the nodes share one clock and never pause. It is a difference
- * bound matrix, as for a timed automaton (Bengtsson and Yi, "Timed Automata: Semantics, Algorithms and Tools", 2004).
+ * The timers of all nodes on a synchronous network, where the nodes share one clock and never pause.
  * Requests and crashes come at any time, so the due times are known only within bounds. Times are whole milliseconds.
  *
  * Time cannot pass a timer that is due, so a node that has used up its timeouts would stop the clock of all nodes. To
@@ -17,8 +18,8 @@ export type Clock = {
   }[];
   /** Whether the latest timeout was an extra one. */
   readonly isInExtraTime: boolean;
-  /** `lagsMs[i][j]` is how much later moment i can be than moment j. Moment 0 is now, and i + 1 is when timer i is due. */
-  readonly lagsMs: readonly (readonly number[])[];
+  /** Moment 0 is now, and i + 1 is when timer i is due. */
+  readonly lagsMs: Bounds;
 };
 
 /** What a step of one process does to its timers. */
@@ -39,7 +40,14 @@ export const NO_TIMERS: Clock = { timers: [], isInExtraTime: false, lagsMs: [[0]
 /** Lets any amount of time pass, up to the moment when the first timer is due. */
 export function letTimePass(clock: Clock): Clock {
   const { lagsMs } = clock;
-  return { ...clock, lagsMs: tighten([lagsMs.map(() => 0), ...lagsMs.slice(1)])! };
+  return {
+    ...clock,
+    lagsMs: withRow(
+      lagsMs,
+      0,
+      lagsMs.map(() => 0),
+    ),
+  };
 }
 
 /** The clock after a step; null if the timer that has caused it cannot be due now. */
@@ -72,14 +80,14 @@ export function applyTiming(
   return {
     timers: running.map(({ timer }) => timer),
     isInExtraTime,
-    lagsMs: moments.map((a) => moments.map((b) => lagOf(lagsMs, a.base, b.base) + a.delayMs - b.delayMs)),
+    lagsMs: deriveBounds(lagsMs, moments),
   };
 }
 
 /** The timers of one process, each with the longest time until it is due. All of these times can occur together. */
 export function listRemaining({ timers, lagsMs }: Clock, process: number): [name: string, ms: number][] {
   return timers.flatMap((timer, index) =>
-    timer.process === process ? [[timer.name, lagOf(lagsMs, index + 1, 0)] as [string, number]] : [],
+    timer.process === process ? [[timer.name, lagsMs[index + 1]![0]] as [string, number]] : [],
   );
 }
 
@@ -92,27 +100,11 @@ function assumeDue(
   process: number,
   name: string,
   isExtra: boolean,
-): number[][] | null {
+): Bounds | null {
   const due = 1 + timers.findIndex((timer) => timer.process === process && timer.name === name);
   if (due === 0) return null;
-  const row = lagsMs.map((_, other) => {
+  return restrict(lagsMs, due, (other) => {
     const isOlder = other < due && timers[other - 1]?.process === process;
-    const goesFirst = isOlder || (isExtra && timers[other - 1]?.isWithinBound);
-    return Math.min(lagOf(lagsMs, due, other), goesFirst ? -1 : 0);
+    return isOlder || (isExtra && timers[other - 1]?.isWithinBound) ? -1 : 0;
   });
-  return tighten(lagsMs.with(due, row));
-}
-
-/** Makes each bound as tight as the others imply (Floyd and Warshall). Null if they contradict each other. */
-function tighten(bounds: Clock['lagsMs']): number[][] | null {
-  const lagsMs = bounds.map((row) => [...row]);
-  for (const via of lagsMs.keys())
-    for (const [from, row] of lagsMs.entries())
-      for (const [to, lagMs] of row.entries())
-        row[to] = Math.min(lagMs, lagOf(lagsMs, from, via) + lagOf(lagsMs, via, to));
-  return lagsMs.some((_, moment) => lagOf(lagsMs, moment, moment) < 0) ? null : lagsMs;
-}
-
-function lagOf(lagsMs: Clock['lagsMs'], later: number, earlier: number): number {
-  return lagsMs[later]![earlier]!;
 }

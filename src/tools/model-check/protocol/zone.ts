@@ -1,8 +1,7 @@
-import { min } from 'd3-array';
+import { restrict } from '../../search/bounds.ts';
 
 /**
- * What is known about the due times of one node's timers, as a difference bound matrix (Dill, "Timing Assumptions and
- * Verification of Finite-State Concurrent Systems", 1989). Any amount of time may pass between two steps, as in a paused
+ * What is known about the due times of one node's timers. Any amount of time may pass between two steps, as in a paused
  * process. But a timer never fires early, and never before one that is due earlier. Of two that are due together, the
  * older one fires first. The timers are listed by age, and times are whole milliseconds.
  */
@@ -16,18 +15,19 @@ export type Zone = readonly {
 
 /** The zone at the moment when a timer fires; null if another one must fire first. */
 export function fireTimer(zone: Zone, fired: number): Zone | null {
-  const marginOf = (other: number) => (other < fired ? 1 : 0);
-  if (zone.some(({ lagsMs }, i) => lagsMs[fired]! < marginOf(i))) return null;
-  // The fired timer is due first, so each bound on another timer also bounds it.
-  const ownLagsMs = zone.map((_, j) => min(zone, ({ lagsMs }, i) => lagsMs[j]! - marginOf(i))!);
-  return zone.map(({ name, remainingMs, lagsMs }) => {
-    const behindMs = lagsMs[fired]!;
-    return {
+  const lags = restrict(
+    zone.map(({ lagsMs }) => lagsMs),
+    fired,
+    (other) => (other < fired ? -1 : 0),
+  );
+  return (
+    lags &&
+    zone.map(({ name, remainingMs }, i) => ({
       name,
-      remainingMs: Math.min(remainingMs, behindMs),
-      lagsMs: lagsMs.map((lagMs, j) => Math.min(lagMs, behindMs + ownLagsMs[j]!)),
-    };
-  });
+      remainingMs: Math.min(remainingMs, lags[i]![fired]!),
+      lagsMs: lags[i]!,
+    }))
+  );
 }
 
 /** @param changes the delays of the timers that a step has set; null for those that it has ended */

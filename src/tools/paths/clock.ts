@@ -1,0 +1,95 @@
+import { createSeededReadings, withReadings } from '../../core/host/virtual-globals.ts';
+import { durationText } from '../../core/runtime/introspection/labels.ts';
+import type { Span } from './timers.ts';
+
+/**
+ * The clocks of a search. A step can happen within a span of time. If it reads a clock, it gets one exact time from that
+ * span, and is tried again at others.
+ */
+
+/** 2030-01-01T00:00Z. Machines often test whether a timestamp is set, so it is not 0. */
+export const START_DATE_MS = 1_893_456_000_000;
+/** About 400 days. It changes every part of a date. */
+const FAR_MS = 34_563_661_001;
+/** Where to look for another result: after a second, a minute, an hour, half a day and four days. */
+const PROBES_MS = [1000, 60_000, 3_600_000, 43_200_000, 345_600_000];
+const MAX_TIMES = 12;
+
+/** The time that is being tried, and the span within which the clock was read. */
+let trial: { readonly atMs?: number | undefined; span?: Span } = {};
+
+/** Calls a function while the clocks stand still, at a time since the start. Its random numbers come from the seed. */
+export function withFixedReadings<T>(run: () => T, readMs = () => 0, seed = () => 0): T {
+  const draw = createSeededReadings(0, seed);
+  return withReadings((source) => {
+    if (source === 'performance.now()') return readMs();
+    return source === 'Date.now()' ? START_DATE_MS + readMs() : draw(source);
+  }, run);
+}
+
+/** The time that `tryTimes` is trying, or else the earliest one. */
+export function chooseTime(span: Span): number {
+  trial.span = span;
+  return trial.atMs ?? span[0];
+}
+
+/** A time since the start for the end of a text. Empty for the start itself. */
+export function formatTime(ms: number | undefined): string {
+  return ms ? ` at ${durationText(ms)}` : '';
+}
+
+/** A result at one time. */
+export type Sample<T> = {
+  readonly result: T;
+  /** Undefined if the function has read no clock. */
+  readonly atMs?: number;
+  /** A result with the same description at another time, even an impossible one. Their differences are timestamps. */
+  readonly twin?: T | undefined;
+  /** Whether a later time gives another description. */
+  readonly isDecisive?: boolean;
+};
+
+/**
+ * Calls a function at its earliest time. If it reads the clock, this adds the latest time, and the milliseconds on both
+ * sides of each change in the description of its result.
+ */
+export function tryTimes<T>(run: () => T, describe: (result: T) => string): Sample<T>[] {
+  const runAt = (atMs?: number) => {
+    const outer = trial;
+    trial = { atMs };
+    try {
+      return { result: run(), span: trial.span };
+    } finally {
+      trial = outer;
+    }
+  };
+  const { result, span } = runAt();
+  if (span === undefined) return [{ result }];
+  const [firstMs, lastMs] = [span[0], Math.min(span[1], span[0] + FAR_MS)];
+  const known = new Map([[firstMs, { result, text: describe(result) }]]);
+  const at = (ms: number) => {
+    const { result } = known.get(ms) ?? runAt(ms);
+    if (!known.has(ms)) known.set(ms, { result, text: describe(result) });
+    return known.get(ms)!;
+  };
+  const times = new Set([firstMs]);
+  const bisect = (fromMs: number, toMs: number): void => {
+    if (times.size >= MAX_TIMES || at(fromMs).text === at(toMs).text) return;
+    if (toMs - fromMs === 1) return void times.add(toMs).add(fromMs);
+    const middleMs = Math.floor((fromMs + toMs) / 2);
+    bisect(fromMs, middleMs);
+    bisect(middleMs, toMs);
+  };
+  const probes = [firstMs, ...PROBES_MS.map((ms) => firstMs + ms).filter((ms) => ms < lastMs), lastMs];
+  for (const [index, ms] of probes.slice(1).entries()) bisect(probes[index]!, ms);
+  return [...times.add(lastMs)].map((atMs) => {
+    const { result, text } = at(atMs);
+    const offsetMs = [FAR_MS, 1001, 1, -1].find((ms) => at(atMs + ms).text === text);
+    return {
+      result,
+      atMs,
+      twin: offsetMs === undefined ? undefined : at(atMs + offsetMs).result,
+      isDecisive: offsetMs !== FAR_MS,
+    };
+  });
+}
