@@ -47,7 +47,7 @@ it('the output of a guard does not mix with the result of --json', () => {
 });
 
 it('sim finds the bug, and shows the events that led there', async () => {
-  const args = '--actors seats.ts --seed 7 --nodes 1 --time-limit 5 --nemesis none --no-shrink'.split(' ');
+  const args = 'seats.ts --seed 7 --nodes 1 --time-limit 5 --nemesis none --no-shrink'.split(' ');
   expect(await runCommand(withServer(simCommand), args, cwd)).toMatchObject({
     status: 1,
     stdout: expect.stringMatching(/events that led there:.*"no seat is booked twice" does not hold/s),
