@@ -18,3 +18,8 @@ export function after(ms: number, run: () => void, options?: { readonly isWeak: 
   if (options?.isWeak) (timer as { unref?(): void }).unref?.();
   return () => clearTimeout(timer);
 }
+
+/** Parses a date of HTTP; NaN for other text. Such dates are in UTC, but one of their three forms does not say so. */
+export function parseDate(text: string): number {
+  return /\d\d:\d\d:\d\d/.test(text) ? Date.parse(text.replace(/(:\d\d \d{4})$/, '$1 GMT')) : Number.NaN;
+}

@@ -1,7 +1,7 @@
 import type { Json } from '../../machines/json.ts';
 import { parseJson } from '../../machines/json.ts';
 import { parseToken, type SessionToken } from '../../machines/session/token.ts';
-import { wallClockMs } from './platform.ts';
+import { parseDate, wallClockMs } from './platform.ts';
 import type { ClusterRequest } from './request.ts';
 import { inBrief, type Refusal } from './request-failed.ts';
 import { parseEtag, WRITTEN } from './wire/etags.ts';
@@ -131,11 +131,6 @@ function readRetryAfter({ header }: RawResponse): number {
   return /^[\d.]+$/.test(text)
     ? 1000 * Number(text)
     : parseDate(text) - (parseDate(header('date') ?? '') || wallClockMs());
-}
-
-/** HTTP's dates are in UTC, but one of their three forms does not say so. */
-function parseDate(text: string): number {
-  return /\d\d:\d\d:\d\d/.test(text) ? Date.parse(text.replace(/(:\d\d \d{4})$/, '$1 GMT')) : Number.NaN;
 }
 
 /**
