@@ -4,8 +4,11 @@ import { parse, toClientConfig } from 'pg-connection-string';
 import { describeFileError, formatFileOption } from '../../../core/host/secret-files.ts';
 import { oneOf, UsageError } from '../../../core/util/usage.ts';
 import { isLoopbackHost } from '../../transport/sockets.ts';
+import { findPassword } from './password-file.ts';
 import { buildTlsOptions, checkSecurity, type Demands, SECURITY_VARIABLES } from './security.ts';
+import { splitUrl } from './url-parameters.ts';
 
+type UrlParameters = Readonly<Record<string, string>>;
 type Config = ClientConfig & Demands;
 /** The preferred connection config of one host, and a fallback config if `sslmode` allows one. */
 export type HostConfigs = readonly [Config, Config?];
@@ -17,11 +20,7 @@ const SESSION_ATTRIBUTES = ['any', 'read-write', 'primary'];
 /** The `sslmode` values that permit an unencrypted connection. */
 const PLAIN_MODES = ['disable', 'allow', 'prefer'];
 const SSL_MODES = [...PLAIN_MODES, 'require', 'verify-ca', 'verify-full'];
-/**
- * Matches the URL parameters whose value may legitimately contain `@`. An `@` in any other parameter suggests that the
- * password contains an unescaped `?`.
- */
-const MAY_HAVE_AT = /^(user|password|passfile|dbname|host|options|(fallback_)?application_name|ssl\w+)$/;
+const NO_FILES = { sslrootcert: '', sslcert: '', sslkey: '' };
 const URL_HINT =
   'write postgres://USER:PASSWORD@HOST:PORT/DATABASE?NAME=VALUE&NAME=VALUE, with percent-encoded parts';
 
@@ -34,9 +33,8 @@ const URL_HINT =
  * @throws UsageError if the URL is malformed or has unsupported parameters
  */
 export function parseUrl(store: string, option: string): readonly HostConfigs[] {
-  const [, base = '', query = ''] = /^([^?]*)\??(.*)$/s.exec(store) ?? [];
-  const parameters = new URLSearchParams(query);
-  parameters.set('uselibpqcompat', 'true');
+  const parameters = splitUrl(store);
+  if (parameters === null) throw new UsageError(`${option}: it is not a URL`, URL_HINT);
   // As in JDBC, `ssl=true` requires TLS. Environment variables cannot override it.
   const needsTls = ['true', '1'].includes(parameters.get('ssl') ?? '');
   const variables = new Map(SECURITY_VARIABLES.filter(([name]) => !parameters.has(name)));
@@ -45,66 +43,64 @@ export function parseUrl(store: string, option: string): readonly HostConfigs[] 
     if (needsTls && name === 'sslmode' && PLAIN_MODES.includes(value ?? '')) continue;
     if (value) parameters.set(name, value);
   }
-  const [, head = base, hosts = '', tail = ''] = /^([^/]*\/\/(?:[^/]*@)?)([^/]*)(.*)$/s.exec(base) ?? [];
-  const path = tail.slice(1);
-  if (misplacesPassword(base, path, parameters)) throw new UsageError(`${option}: it is not a URL`, URL_HINT);
   const formatParameter = (name: string) => variables.get(name) ?? name;
-  const mode = readSslMode(parameters, option, formatParameter('sslmode'));
-  let config: Config;
-  let listed: readonly ClientConfig[];
-  try {
-    const database = parameters.get('dbname') ?? decodeURIComponent(path);
-    // Escape bare spaces, `#` and `%` first. A bare space or `%` makes the parser decode other parameters incorrectly.
-    const encode = (text: string) => text.replace(/[ #]|%(?![\da-f]{2})/gi, encodeURIComponent);
-    listed = hosts
-      .split(',')
-      .map((host) => toClientConfig(parse(`${encode(head + host + tail)}?${parameters}`)));
-    config = listed[0]!;
-    config = {
-      fallback_application_name: 'actorum',
-      keepAlive: true,
-      ...config,
-      ...(database && { database }),
-      user: config.user || process.env.PGUSER || systemUser(),
-    };
-  } catch (error) {
-    const { path: file } = error as NodeJS.ErrnoException;
-    if (file !== undefined) {
-      const name = formatParameter([...parameters].find(([, value]) => value === file)?.[0] ?? 'a file');
-      throw new UsageError(
-        `${option}: ${formatFileOption(name, file)}: ${describeFileError(error)}`,
-        'name a readable file',
-      );
-    }
-    const reason =
-      error instanceof TypeError || error instanceof URIError ? 'it is not a URL' : (error as Error).message;
-    throw new UsageError(`${option}: ${reason}`, URL_HINT);
-  }
+  checkSslMode(parameters, option, formatParameter('sslmode'));
   const given = Object.fromEntries(parameters);
   checkSecurity(given, option, formatParameter);
   if (given.target_session_attrs)
     oneOf(`${option}: target_session_attrs`, given.target_session_attrs, SESSION_ATTRIBUTES);
-  config = addSecurity(config, given, option);
-  return listAddresses(listed, given, option).map((address) =>
-    addFallback({ ...config, ...address }, mode, given),
-  );
+  return listAddresses(given, option).map((address) => {
+    // libpq uses no TLS on a Unix socket, and reads the files for TLS only when it needs them.
+    const own = address.host.startsWith('/')
+      ? { ...given, ...NO_FILES, sslcrl: '', sslmode: 'disable', sslnegotiation: '' }
+      : { ...given, ...(given.sslmode === 'disable' && NO_FILES) };
+    const config = { ...buildConfig(own, option, formatParameter), ...address };
+    return addFallback(addSecurity(config, own, option), own);
+  });
 }
 
-/**
- * Pairs the hosts with their ports, as libpq does. Each list comes from a parameter, from the URL's authority or from
- * the environment. A single port applies to all hosts.
- * @param listed the config of each host in the authority
- */
-function listAddresses(listed: readonly ClientConfig[], given: Record<string, string>, option: string) {
-  const join = (field: 'host' | 'port') => listed.map((config) => config[field] ?? '').join();
-  const hosts = (given.host || join('host') || process.env.PGHOST || '').split(',');
-  const ports = (given.port || join('port') || process.env.PGPORT || '').split(',');
+/** Converts the parameters to the driver's options, without the address. */
+function buildConfig(
+  given: UrlParameters,
+  option: string,
+  formatParameter: (name: string) => string,
+): Config {
+  const { host: _, port: __, dbname, passfile, ...others } = given;
+  try {
+    const query = new URLSearchParams({ ...others, uselibpqcompat: 'true' });
+    const config = toClientConfig(parse(`postgres://?${query}`));
+    const usesFile = passfile && !config.password && !process.env.PGPASSWORD;
+    return {
+      fallback_application_name: 'actorum',
+      keepAlive: true,
+      ...config,
+      ...(dbname && { database: dbname }),
+      user: config.user || process.env.PGUSER || systemUser(),
+      // The driver passes the parameters of the connection, although its types do not say so.
+      ...(usesFile && { password: findPassword.bind(null, passfile) as never }),
+    };
+  } catch (error) {
+    const { path: file, message } = error as NodeJS.ErrnoException;
+    // The message of a TypeError repeats a value, which may be a secret.
+    const reason = error instanceof TypeError ? 'it is not a URL' : message;
+    if (file === undefined) throw new UsageError(`${option}: ${reason}`, URL_HINT);
+    const name = formatParameter(Object.keys(NO_FILES).find((one) => given[one] === file) ?? 'a file');
+    throw new UsageError(
+      `${option}: ${formatFileOption(name, file)}: ${describeFileError(error)}`,
+      'name a readable file',
+    );
+  }
+}
+
+/** Pairs the hosts with their ports, as libpq does. A single port applies to all hosts. */
+function listAddresses(given: UrlParameters, option: string) {
+  const hosts = (given.host || process.env.PGHOST || '').split(',');
+  const ports = (given.port || process.env.PGPORT || '').split(',');
   if (ports.length !== 1 && ports.length !== hosts.length)
     throw new UsageError(
       `${option}: the number of ports is ${ports.length}, and that of hosts is ${hosts.length}`,
       'name one port for all hosts, or one for each',
     );
-  if (hosts.length === 1) return [{}];
   if (ports.some((port) => !/^\d*$/.test(port) || Number(port) > MAX_PORT))
     throw new UsageError(`${option}: a port is not a number up to ${MAX_PORT}`, URL_HINT);
   return hosts.map((host, at) => ({
@@ -114,17 +110,12 @@ function listAddresses(listed: readonly ClientConfig[], given: Record<string, st
 }
 
 /** Without any TLS option, a connection that leaves this machine prefers TLS, as in libpq. */
-function chooseDefaultMode({ host: given, ssl }: Config): string | undefined {
-  const host = given || process.env.PGHOST || 'localhost';
-  return ssl !== undefined || host.startsWith('/') || isLoopbackHost(host) ? undefined : 'prefer';
+function chooseDefaultMode({ host, ssl }: Config): string | undefined {
+  return ssl !== undefined || isLoopbackHost(host!) ? undefined : 'prefer';
 }
 
-function addFallback(
-  config: Config,
-  sslMode: string | undefined,
-  given: Record<string, string>,
-): HostConfigs {
-  const mode = sslMode ?? chooseDefaultMode(config);
+function addFallback(config: Config, given: UrlParameters): HostConfigs {
+  const mode = given.sslmode ?? chooseDefaultMode(config);
   if (mode !== 'prefer' && mode !== 'allow') return [config];
   const plain = { ...config, ssl: false };
   const encrypted = { ...config, ssl: { ...(config.ssl as object), rejectUnauthorized: false } };
@@ -132,24 +123,8 @@ function addFallback(
   return mode === 'prefer' ? [encrypted, plain] : [plain, encrypted];
 }
 
-/**
- * Reports whether part of the password would be misparsed as the host, the database or another parameter. Such a URL
- * must be rejected, because the password could then leak into error messages.
- */
-function misplacesPassword(base: string, path: string, parameters: URLSearchParams): boolean {
-  return (
-    // The password contains an unescaped `/`, `#` or `?`.
-    /^[^/]*\/\/[^/#]*:[^/#]*[/#].*@/s.test(base) ||
-    [...parameters.keys()].some((name) => name.includes('@')) ||
-    (/^[^/]*\/\/([^@]*:[^@]*|[^/]*:[^/]*)$/s.test(base) &&
-      [...parameters].some(([name, value]) => value.includes('@') && !MAY_HAVE_AT.test(name))) ||
-    // The `password=` parameter follows a wrong separator, such as `;`, so it was parsed as part of another value.
-    [path, ...parameters.values()].some((text) => /[;&? ]password=/i.test(text))
-  );
-}
-
 /** Returns the URL parameter, other than `sslmode`, that makes TLS mandatory, or null if there is none. */
-function findTlsDemand({ channel_binding: binding, sslnegotiation }: Record<string, string>): string | null {
+function findTlsDemand({ channel_binding: binding, sslnegotiation }: UrlParameters): string | null {
   if (binding === 'require') return 'channel_binding=require';
   return sslnegotiation === 'direct' ? 'sslnegotiation=direct' : null;
 }
@@ -158,7 +133,7 @@ function findTlsDemand({ channel_binding: binding, sslnegotiation }: Record<stri
  * Adds the security options that the `pg` driver does not parse itself. If `sslmode` is not set, any TLS option enables
  * TLS.
  */
-function addSecurity(config: Config, given: Record<string, string>, option: string): Config {
+function addSecurity(config: Config, given: UrlParameters, option: string): Config {
   const { sslmode, sslrootcert, sslcrl, channel_binding: binding } = given;
   const demand = findTlsDemand(given);
   if (demand !== null && sslmode === 'disable')
@@ -193,17 +168,17 @@ function systemUser(): string | undefined {
 }
 
 /**
- * Validates and returns `sslmode`. Also removes `sslrootcert=system` from `parameters`, so that Node's default CAs are
+ * Validates `sslmode`. Also removes `sslrootcert=system` from `parameters`, so that Node's default CAs are
  * used; the driver would treat `system` as a file name.
  */
-function readSslMode(parameters: URLSearchParams, option: string, title: string): string | undefined {
-  const mode = parameters.getAll('sslmode').at(-1);
+function checkSslMode(parameters: Map<string, string>, option: string, title: string): void {
+  const mode = parameters.get('sslmode');
   if (mode !== undefined && !SSL_MODES.includes(mode))
     throw new UsageError(
       `${option}: ${title} is ${JSON.stringify(mode)}`,
       `it takes ${SSL_MODES.join(', ')}`,
     );
-  if (parameters.get('sslrootcert') !== 'system') return mode;
+  if (parameters.get('sslrootcert') !== 'system') return;
   if (mode !== undefined && mode !== 'verify-full')
     throw new UsageError(
       `${option}: sslrootcert=system needs sslmode=verify-full`,
@@ -211,5 +186,4 @@ function readSslMode(parameters: URLSearchParams, option: string, title: string)
     );
   parameters.delete('sslrootcert');
   parameters.set('sslmode', 'verify-full');
-  return 'verify-full';
 }
