@@ -1,5 +1,6 @@
 import { totalmem } from 'node:os';
-import { getHeapSpaceStatistics, getHeapStatistics } from 'node:v8';
+import { getHeapSpaceStatistics, getHeapStatistics, setFlagsFromString } from 'node:v8';
+import { runInNewContext } from 'node:vm';
 
 /** Lets a search stop before the process runs out of memory. */
 
@@ -9,7 +10,7 @@ export function residentBytes(): number {
 }
 
 /** V8's `heap_size_limit` includes a young generation of up to 192 MiB, which cannot hold lasting objects. */
-function readOldSpaceLimit(): number {
+export function readOldSpaceLimit(): number {
   const flags = [process.env.NODE_OPTIONS, ...process.execArgv].join(' ');
   const megabytes = /.*--max[-_]old[-_]space[-_]size=(\d+)/.exec(flags)?.[1];
   return Number(megabytes) * 2 ** 20 || 0.85 * getHeapStatistics().heap_size_limit;
@@ -20,11 +21,25 @@ let machineBytes: number | undefined;
 
 /** Whether the heap or the machine is three quarters full. The rest is for tables that double, and for a report. */
 export function isMemoryNearlyFull(): boolean {
-  const limitBytes = readOldSpaceLimit();
+  machineBytes ??= Math.min(totalmem(), process.constrainedMemory() || Number.POSITIVE_INFINITY);
+  return measureHeapShare() > 0.75 || residentBytes() > 0.75 * machineBytes;
+}
+
+function measureHeapShare(): number {
   let usedBytes = 0;
   // About half of a search's young objects survive.
   for (const { space_name: name, space_used_size: bytes } of getHeapSpaceStatistics())
     usedBytes += name.startsWith('new_') ? bytes / 2 : bytes;
-  machineBytes ??= Math.min(totalmem(), process.constrainedMemory() || Number.POSITIVE_INFINITY);
-  return usedBytes > 0.75 * limitBytes || residentBytes() > 0.75 * machineBytes;
+  return usedBytes / readOldSpaceLimit();
+}
+
+/** Garbage may take this share of the heap beyond a limit. Otherwise each test near the limit would collect it. */
+const GARBAGE_SHARE = 0.1;
+
+/** Whether live data takes more than a share of the heap. Unlike `isMemoryNearlyFull`, it does not count garbage. */
+export function exceedsHeapShare(share: number): boolean {
+  if (measureHeapShare() <= share + GARBAGE_SHARE) return false;
+  setFlagsFromString('--expose-gc');
+  runInNewContext('gc')();
+  return measureHeapShare() > share;
 }

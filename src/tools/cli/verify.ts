@@ -2,6 +2,7 @@ import { closeSync, fstatSync, openSync, readSync, statSync } from 'node:fs';
 import { basename } from 'node:path';
 import { type Json, parseJson } from '../../../machines/json.ts';
 import { monotonicMs } from '../../core/host/clock.ts';
+import { exceedsHeapShare, readOldSpaceLimit } from '../../core/host/memory.ts';
 import { counted, formatNumber } from '../../core/util/format.ts';
 import { commandLine } from '../../core/util/shell.ts';
 import { UsageError } from '../../core/util/usage.ts';
@@ -218,7 +219,10 @@ function check(history: HistoryFile, options: NonNullable<ReturnType<typeof read
   const events = [...history.events()];
   const untilMs = monotonicMs() + budgetMs;
   const context: CheckContext = {
-    isCancelled: () => monotonicMs() > untilMs,
+    isCancelled() {
+      history.checkMemory(HEAP_SHARES.search);
+      return monotonicMs() > untilMs;
+    },
     circumstances: {},
     settings,
     initialValue,
@@ -251,6 +255,9 @@ function printed(file: string, recording: HistoryRecording, verdict: HistoryVerd
     ...formatConclusion(conclude(judgeHistory(verdict)), style),
   ].join('\n');
 }
+
+/** How much of the heap the history may take, and a search with it. The rest is for the tables of a checker. */
+const HEAP_SHARES = { history: 0.4, search: 0.7 } as const;
 
 /** A history that is read once, in chunks. */
 class HistoryFile {
@@ -286,6 +293,17 @@ class HistoryFile {
     this.showProgress(`checking ${counted(this.recording.total, 'operation')}`);
   }
 
+  /** @throws UsageError if more than this share of the heap is in use */
+  checkMemory(share: number): void {
+    if (!exceedsHeapShare(share)) return;
+    this.showProgress('');
+    const mebibytes = Math.round(readOldSpaceLimit() / MIB);
+    throw new UsageError(
+      `"${this.#file}" needs more than the heap limit of ${mebibytes} MiB, after ${counted(this.#lines.length, 'event')}`,
+      `raise the limit, as in NODE_OPTIONS=--max-old-space-size=${4 * mebibytes}`,
+    );
+  }
+
   isPipe(): boolean {
     const stats = this.#attempt(() => statSync(this.#file));
     return !stats.isFile() && !stats.isDirectory();
@@ -317,6 +335,7 @@ class HistoryFile {
       for (let read = 0, shown = 0; ; ) {
         const length = this.#attempt(() => readSync(descriptor, buffer));
         if (length === 0) return;
+        this.checkMemory(HEAP_SHARES.history);
         yield this.#attempt(() => decode(buffer.subarray(0, length)));
         read += length;
         if (read < Math.max(LARGE_BYTES, shown + stepBytes)) continue;
