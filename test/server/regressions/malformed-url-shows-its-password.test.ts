@@ -23,5 +23,6 @@ it.each([
   'postgres://host:5432/shop?password=a@b&user=me@azure',
   'postgres://host:5432?user=me@azure&password=a@b',
 ])('a worker accepts %s', (url) => {
-  expect(parseUrl(url, 'store')).toMatchObject([[{ host: 'host', user: 'me@azure', password: 'a@b' }]]);
+  const config = { host: 'host', user: 'me@azure', password: 'a@b' };
+  expect(parseUrl(url, 'store')).toMatchObject([[config, config]]);
 });
