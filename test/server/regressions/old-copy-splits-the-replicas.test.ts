@@ -38,10 +38,21 @@ async function split(reusesTerm: boolean) {
   await stop('n1', 'n2');
   rmSync(pathOf('n2'), { recursive: true });
   renameSync(pathOf('copy'), pathOf('n2'));
-  await run('n2', 'n3');
+  await run('n2');
+  if (!reusesTerm) {
+    // As after a failed election, the next leader gets a later term.
+    const { clusterId } = cluster.node('n2');
+    const refusal = {
+      type: 'vote.response',
+      from: 'n3',
+      term: oldTerm,
+      granted: false,
+      cluster: clusterId,
+    } as const;
+    cluster.node('n2').deliver([refusal]);
+  }
+  await run('n3');
   await succeed('n2', 'PUT', '/kv/new', 2);
-  while (!reusesTerm && termOf('n2') <= oldTerm)
-    for (const to of ['n2', 'n3']) await succeed('n2', 'POST', '/leader', { to });
   const listKeys = async (id: string) => {
     await cluster.ready(id);
     return (await cluster.ask(id, 'GET', '/kv')).body.items.map(({ key }: { key: string }) => key);
