@@ -9,8 +9,10 @@ import type { Span } from './timers.ts';
 
 /** 2030-01-01T00:00Z. Machines often test whether a timestamp is set, so it is not 0. */
 export const START_DATE_MS = 1_893_456_000_000;
-/** About 400 days. It changes every part of a date. */
-const FAR_MS = 34_563_661_001;
+/** 400 days. */
+const LONGEST_WAIT_MS = 34_560_000_000;
+/** It changes every part of a date. */
+const FAR_MS = LONGEST_WAIT_MS + 3_661_001;
 /** Where to look for another result: after a second, a minute, an hour, half a day and four days. */
 const PROBES_MS = [1000, 60_000, 3_600_000, 43_200_000, 345_600_000];
 const MAX_TIMES = 12;
@@ -50,7 +52,7 @@ export type Sample<T> = {
 };
 
 /**
- * Calls a function at its earliest time. If it reads the clock, this adds the latest time, and the milliseconds on both
+ * Calls a function at its earliest time. If it reads the clock, this adds a second later, the latest time, and the milliseconds on both
  * sides of each change in the description of its result.
  */
 export function tryTimes<T>(run: () => T, describe: (result: T) => string): Sample<T>[] {
@@ -65,7 +67,7 @@ export function tryTimes<T>(run: () => T, describe: (result: T) => string): Samp
   };
   const { result, span } = runAt();
   if (span === undefined) return [{ result }];
-  const [firstMs, lastMs] = [span[0], Math.min(span[1], span[0] + FAR_MS)];
+  const [firstMs, lastMs] = [span[0], Math.min(span[1], span[0] + LONGEST_WAIT_MS)];
   const known = new Map([[firstMs, { result, text: describe(result) }]]);
   const at = (ms: number) => {
     const { result } = known.get(ms) ?? runAt(ms);
@@ -82,7 +84,7 @@ export function tryTimes<T>(run: () => T, describe: (result: T) => string): Samp
   };
   const probes = [firstMs, ...PROBES_MS.map((ms) => firstMs + ms).filter((ms) => ms < lastMs), lastMs];
   for (const [index, ms] of probes.slice(1).entries()) bisect(probes[index]!, ms);
-  return [...times.add(lastMs)].map((atMs) => {
+  return [...times.add(probes[1]!).add(lastMs)].map((atMs) => {
     const { result, text } = at(atMs);
     const offsetMs = [FAR_MS, 1001, 1, -1].find((ms) => at(atMs + ms).text === text);
     return {

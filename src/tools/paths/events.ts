@@ -9,10 +9,9 @@ import type {
 import { durationText, eventText } from '../../core/runtime/introspection/labels.ts';
 import { listStates } from '../../core/runtime/introspection/machines.ts';
 import { truncated } from '../../core/util/format.ts';
-import { snapshotOf } from '../../core/xstate/actors.ts';
 import { detectInvocationKind } from '../../core/xstate/invocation-kind.ts';
 import { activeNodes } from '../../core/xstate/layout.ts';
-import { type Child, isStub, listActors, listAwaited, listChildren, listDescendants } from './children.ts';
+import { type Child, isStub, listActors, listAwaited, listChildren } from './children.ts';
 import { ROUTE } from './config.ts';
 import { describeFieldsOf, describeMissingResult, watchFields } from './missing.ts';
 import type { PartialModel } from './model.ts';
@@ -77,7 +76,7 @@ export function eventsIn<M extends AnyStateMachine>(
     .filter(({ id }) => timers.canFire(id))
     .map(({ id }) => createTimerEvent(snapshot, id));
   const rivals = delays.filter(({ type }) => known.has(type) && !type.startsWith('xstate.'));
-  const ends = [...listResults(model, snapshot, descriptors), ...delays, ...routes].filter(
+  const ends = [...listResults(model, snapshot, descriptors, occasion), ...delays, ...routes].filter(
     ({ type }) => !known.has(type),
   );
   return [...rivals, ...own, ...ends] as EventFromLogic<M>[];
@@ -185,7 +184,12 @@ export function listFailures({ errors }: Results, child: Child): Event[] {
  * The events of the running children. A promise can always fail. Another actor fails only if the machine handles that,
  * or if `errors` has an example.
  */
-function listResults(model: Results, snapshot: AnyMachineSnapshot, descriptors: readonly string[]): Event[] {
+function listResults(
+  model: Results,
+  snapshot: AnyMachineSnapshot,
+  descriptors: readonly string[],
+  occasion: Occasion,
+): Event[] {
   const children = listChildren(snapshot);
   const named = [...new Set(descriptors.flatMap((type) => endedChildOf(type) ?? []))]
     .filter((id) => id in snapshot.children && !children.some((child) => child.id === id))
@@ -194,7 +198,12 @@ function listResults(model: Results, snapshot: AnyMachineSnapshot, descriptors: 
   return [...children, ...named].flatMap((child) => {
     const { id, isEnded } = child;
     if (isEnded) return [];
-    const succeeds = canSucceed(model, snapshot, child, isHandled(`xstate.done.actor.${id}`));
+    const succeeds = canSucceed(
+      model,
+      snapshot,
+      child,
+      isHandled(`xstate.done.actor.${id}`) || (occasion === 'any' && isPromise(child, snapshot)),
+    );
     const fails =
       findExamples(model.errors, child) !== undefined ||
       isHandled(`xstate.error.actor.${id}`) ||
@@ -209,7 +218,7 @@ function listResults(model: Results, snapshot: AnyMachineSnapshot, descriptors: 
 
 /**
  * Whether a test can let a child succeed. If the machine has no transition for that, it may still read the child's snapshot.
- * A child machine that waits only for its timers ends by itself.
+ * A child machine that waits only for its timers is left alone, if it can end by itself.
  */
 function canSucceed(
   { outputs }: Results,
@@ -217,16 +226,14 @@ function canSucceed(
   child: Child,
   isHandled: boolean,
 ): boolean {
-  const { id, logic } = child;
-  if (!isHandled && !(logic && hasResult(logic))) return false;
+  const { id, name, logic } = child;
+  const { sandbox } = pendingOf(snapshot);
+  const canEnd = logic && (hasResult(logic) || detectInvocationKind(logic) === 'observable');
+  if (!isHandled && !(canEnd && sandbox?.hasSeen(`read ${name}`))) return false;
   if (logic === undefined || isStub(logic) || findExamples(outputs, child) !== undefined) return true;
-  const { sandbox, scheduled } = pendingOf(snapshot);
   const actor = listActors(snapshot).find((one) => one.id === id)!;
   if (!isHandled) return sandbox!.listUndelivered(actor).length > 0;
-  const family = [actor, ...listDescendants(snapshotOf(actor))];
-  return (
-    listAwaited(actor).length > 0 || ![...scheduled.values()].some(({ source }) => family.includes(source))
-  );
+  return listAwaited(actor).length > 0 || !sandbox!.hasSeen(`end ${name}`);
 }
 
 /** The children that a step has stopped before their end. */

@@ -59,7 +59,7 @@ function searchMachine(model: AnyModel): Search {
   return merged;
 }
 
-/** A child may seem to wait in vain, until the search sees the machine send it that event. The runner remembers those. */
+/** A search learns how the children behave, and the runner remembers that. A second one can use it from its start. */
 function searchTwice(model: AnyModel): Search {
   const runner = createMachineRunner(model);
   const first = new Search(model, runner);

@@ -39,8 +39,8 @@ const MAX_VISITS_PER_STATE = 10;
 export function findGaps({ real, chart, mutated, isComplete }: Exploration): Gaps {
   const { model } = real;
   const { root } = model.machine;
-  // The search tries only some times, and only some of a protocol's messages, so it can then rule out no state.
-  const isSampled = real.readsClock || 'listEmitted' in model;
+  // The search tries only some times, contexts of children, and messages of a protocol, so it can then rule out no state.
+  const isSampled = real.readsClock || real.postponed.length > 0 || 'listEmitted' in model;
   const isConclusive = isComplete && (!isSampled || model.invariants !== undefined);
   const searches = [
     ...(mutated.length > 0 ? [] : [real]),

@@ -1,7 +1,7 @@
 import type { AnyActor, AnyMachineSnapshot, AnyStateMachine } from 'xstate';
 import { lacksId, snapshotOf } from '../../core/xstate/actors.ts';
 import { activeNodes } from '../../core/xstate/layout.ts';
-import { END, listActors, listDescendants } from './children.ts';
+import { END, listActors, listDescendants, toChild } from './children.ts';
 import { START_DATE_MS } from './clock.ts';
 import type { PartialModel } from './model.ts';
 import { pendingOf, withPending } from './pending.ts';
@@ -31,12 +31,12 @@ function sourceOf({ src }: AnyActor): string {
   return typeof src === 'string' ? src : '';
 }
 
-/** The running timers and the states of the children. If the model merges contexts, it also merges their data. */
+/** The running timers and the states of the children. The context of a child counts if it is read, and the model merges none. */
 export function serializeSystem(
   state: AnyMachineSnapshot,
   { serialize, maxValues }: PartialModel<AnyStateMachine>,
 ): string {
-  const { timers, scheduled, ended, stamps, hasChildren } = pendingOf(state);
+  const { timers, scheduled, ended, stamps, hasChildren, sandbox } = pendingOf(state);
   const isBounded = Boolean(serialize ?? maxValues);
   // Each start of a child may create its own functions.
   const toText = (data: unknown) =>
@@ -65,7 +65,9 @@ export function serializeSystem(
       const hasName = invoked.includes(child.id) || !(lacksId(child) || (isBounded && /\d/.test(child.id)));
       if (!hasName) held ??= listHeld();
       const { output, error } = own[END] ?? own;
-      const data = toText(isBounded ? own[END] && [output, error] : [own.context, output, error]);
+      const isExact =
+        !isBounded && own.context !== undefined && sandbox!.hasSeen(`read ${toChild(child).name}`);
+      const data = toText([isExact && own.context, output, error]);
       return `${hasName ? child.id : sourceOf(child) + held!.indexOf(child)} ${serializeControlState(own, true)} ${data} (${describeChildren(own)})`;
     });
     return [...new Set(texts)].sort().join();
@@ -104,9 +106,13 @@ export function omitStamps(state: AnyMachineSnapshot): Record<string, unknown> {
   return Object.fromEntries(Object.entries(state.context).map(([field, value]) => [field, omit(value)]));
 }
 
-/** The timestamps and the timers of a state. If all timestamps are dates in milliseconds, only their ages count. */
-export function serializeTimes(state: AnyMachineSnapshot): string {
+/**
+ * What the other functions leave out: the contexts of children, and the times if the path has read the clock. If all
+ * timestamps are dates in milliseconds, only their ages count.
+ */
+export function serializeDetails(state: AnyMachineSnapshot): string {
   const { stamps, timers } = pendingOf(state);
+  if (timers.readingMs === null) return serializeExactly(listContexts(state).slice(1), () => 0);
   const isRelative = stamps.size > 0 && [...stamps].every((stamp) => Number(stamp) > START_DATE_MS / 2);
   const toAge = (leaf: unknown) => (isRelative && stamps.has(leaf) ? Number(leaf) - timers.readingMs! : leaf);
   return `${timers.bounds} ${isRelative || timers.readingMs} ${serializeExactly(listData(state), () => 0, toAge)}`;

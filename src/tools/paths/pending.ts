@@ -19,6 +19,7 @@ export type Pending = {
   readonly sandbox?: {
     send(before: AnyMachineSnapshot, event: AnyEventObject): AnyMachineSnapshot;
     listUndelivered(child: AnyActor): string[];
+    hasSeen(fact: string): boolean;
     readonly hasLearned: boolean;
   };
   readonly rewind?: () => void;

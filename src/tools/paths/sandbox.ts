@@ -49,9 +49,10 @@ export type OnMicrostep = (taken: readonly AnyTransitionDefinition[], snapshot: 
 export type Subject = {
   readonly machine: AnyStateMachine;
   readonly onMicrostep?: OnMicrostep | undefined;
-  /** The events that children have got in any run, and those that they were seen to wait for in vain. */
-  readonly delivered: Set<string>;
-  readonly awaited: Set<string>;
+  /** What any run has shown about the children: which events they get, which are read, and which end by themselves. */
+  readonly seen: Set<string>;
+  /** What the search has asked for before any run had shown it. */
+  readonly doubted: Set<string>;
 };
 
 /** The built-in actions that affect only the actors of the system. No other action is executed. */
@@ -111,10 +112,15 @@ export class Sandbox {
       fromTransition(() => null, null),
     );
     const { system } = this.#parent;
-    const { get } = system;
+    const { get, getAll } = system;
+    const watch = (actor: unknown) => actor && subject.seen.add(`read ${toChild(actor as AnyActor).name}`);
     system.get = (systemId) => {
-      if (get(systemId) === undefined) this.#step.absentId = String(systemId);
+      if (!watch(get(systemId))) this.#step.absentId = String(systemId);
       return get(systemId);
+    };
+    system.getAll = () => {
+      Object.values(getAll()).forEach(watch);
+      return getAll();
     };
   }
 
@@ -128,7 +134,9 @@ export class Sandbox {
     const logic: AnyStateMachine = Object.create(machine);
     if (from) logic.getInitialSnapshot = (scope) => enter(machine, from, event, scope);
     // XState's own start throws if an invocation has no implementation.
-    logic.start = (snapshot) => machine.start({ ...snapshot, children: listActors(snapshot) as never });
+    logic.start = (snapshot) => {
+      for (const child of listActors(snapshot)) if (isActive(child)) child.start();
+    };
     return this.#run(undefined, () =>
       createActor(logic, { id: machine.id, input, parent: this.#parent }).start(),
     );
@@ -156,14 +164,19 @@ export class Sandbox {
 
   /** Describes what a running child waits for, and has not got in any run. */
   listUndelivered(child: AnyActor): string[] {
-    const { delivered, awaited } = this.#subject;
     const all = listAwaited(child).map((type) => describeChildState(toChild(child).name, type));
-    return all.filter((one) => !delivered.has(one) && awaited.add(one));
+    return all.filter((one) => !this.hasSeen(one));
   }
 
-  /** Whether `listUndelivered` has named something that a later step has delivered. */
+  /** Whether any run has shown a fact, such as `read NAME` of a child that the machine looks at, or `end NAME`. */
+  hasSeen(fact: string): boolean {
+    if (!this.#subject.seen.has(fact)) this.#subject.doubted.add(fact);
+    return this.#subject.seen.has(fact);
+  }
+
+  /** Whether a run has shown something that the search had ruled out before. */
   get hasLearned(): boolean {
-    return [...this.#subject.awaited].some((one) => this.#subject.delivered.has(one));
+    return [...this.#subject.doubted].some((one) => this.#subject.seen.has(one));
   }
 
   #run(before: AnyMachineSnapshot | undefined, act: () => void): AnyMachineSnapshot {
@@ -264,7 +277,9 @@ export class Sandbox {
       onEnd: (actor) => {
         this.#step.scheduler.cancelAll(actor);
         const snapshot = snapshotOf(actor);
-        if (actor === this.#root || snapshot.status !== 'error' || END in snapshot) return;
+        if (actor === this.#root || END in snapshot) return;
+        if (snapshot.status === 'done') this.#subject.seen.add(`end ${toChild(actor).name}`);
+        if (snapshot.status !== 'error') return;
         // A child may throw only because it lacks a browser, an implementation or the effect of a custom action.
         this.#step.hasChildThrown = true;
         noteMissing(
@@ -300,7 +315,7 @@ export class Sandbox {
     if (!this.#isStepping || step.endless || !this.#includes(target)) return null;
     const isOwn = target === this.#root;
     for (let child = target; child !== this.#root; child = parentOf(child)!)
-      this.#subject.delivered.add(describeChildState(toChild(child).name, event.type));
+      this.#subject.seen.add(describeChildState(toChild(child).name, event.type));
     const most = Math.min(
       (isOwn && this.#subject.machine.options?.maxIterations) || MAX_MICROSTEPS,
       MAX_MICROSTEPS,
@@ -347,6 +362,8 @@ export class Sandbox {
       return ['promise', 'callback'].includes(detectInvocationKind(logic)!) ? [] : [describeChildState(name)];
     };
     const get = (snapshot: object, field: string | symbol) => {
+      if (field === 'status' || field === 'output' || STATE_FIELDS.has(field))
+        this.#subject.seen.add(`read ${name}`);
       if (STATE_FIELDS.has(field)) listUnknown(snapshot).forEach(noteMissing);
       const { [END]: result, status } = Object(snapshot);
       return Reflect.get(

@@ -8,8 +8,8 @@ import {
   listContexts,
   omitStamps,
   serializeControlState,
+  serializeDetails,
   serializeSystem,
-  serializeTimes,
 } from './identity.ts';
 import { InPlaceChanges } from './in-place.ts';
 import { listLateVisits } from './late.ts';
@@ -46,9 +46,9 @@ const WORK_PER_ZONE = 5;
 const WORK_PER_TIMER_TRIPLE = 0.05;
 /** After so many returns to a known state with other times, the search merges the zones of each state. */
 const MAX_EXACT_ZONES = 500;
-/** The further work, for each of `maxStates`, on the states that differ from known ones only in their times. */
-const WORK_FOR_TIMES = 300;
-const DEFAULT_TIME_STATES = 2000;
+/** The further work, for each of `maxStates`, on the states that differ from known ones only in their details. */
+const WORK_FOR_DETAILS = 300;
+const DEFAULT_DETAIL_STATES = 2000;
 /** For each of `maxStates`. The states of children multiply the visits of each state. */
 const MAX_VISITS_WITH_CHILDREN = 10;
 /** A machine may start another timer at each click. The search returns to a known state with at most so many per event. */
@@ -80,7 +80,7 @@ export class Search {
   readonly inPlace: InPlaceChanges;
   /** The types of the delayed events whose further copies the search has not followed. */
   readonly crowdedEvents = new Set<string>();
-  /** The known states with other times, which wait until no new state is left. Some may remain. */
+  /** The known states with other times or other contexts of children. They wait until no new state is left, and some may remain. */
   readonly postponed: Visit[] = [];
   isCutOff = false;
   readsClock = false;
@@ -99,7 +99,7 @@ export class Search {
   /** The state of each visit, with its running timers and ended children. */
   readonly #places = new Map<Visit, string>();
   readonly #expandedPlaces = new Set<string>();
-  readonly #knownTimes = new Set<string>();
+  readonly #details = new Set<string>();
   #work = 0;
   #zoneReturns = 0;
 
@@ -128,7 +128,7 @@ export class Search {
     let maxWork = Math.max(this.#maxStates, getDefaultMaxStates(this.model)) * WORK_PER_STATE;
     for (const input of this.#inputs.keys()) this.#take({ input, depth: 0, via: null }, false);
     this.#expand(0, maxWork, sought);
-    const extraWork = (this.model.maxStates ?? DEFAULT_TIME_STATES) * WORK_FOR_TIMES;
+    const extraWork = (this.model.maxStates ?? DEFAULT_DETAIL_STATES) * WORK_FOR_DETAILS;
     const endOfWork = this.#work + extraWork;
     maxWork += 2 * extraWork;
     while (this.postponed.length > 0 && !this.isCutOff && this.#work < endOfWork)
@@ -310,11 +310,13 @@ export class Search {
     if (known.size === 0 || this.#isRecorded) this.#work += key.length + WORK_PER_ZONE * zones.length;
     const isKnown = zones.some((zone) => zone.includes(pending.timers));
     const isExact = zones.length === 0 || this.#zoneReturns < MAX_EXACT_ZONES;
-    const hasNewTimes = isTimed && addNew(this.#knownTimes, `${key} ${variant} ${serializeTimes(state)}`);
+    const isNew =
+      (isTimed || pending.hasChildren) &&
+      addNew(this.#details, `${key} ${variant} ${serializeDetails(state)}`);
     // A merged zone would give wrong readings of the clock.
     if (isKnown || (isTimed && !isExact)) {
-      if (hasNewTimes) this.postponed.push(visit);
-      if (hasNewTimes && this.model.all) this.#places.set(visit, `${key} ${running}`);
+      if (isNew) this.postponed.push(visit);
+      if (isNew && this.model.all) this.#places.set(visit, `${key} ${running}`);
       return null;
     }
     this.isCutOff ||= known.size === 0 && this.states >= this.#maxStates;

@@ -54,7 +54,7 @@ export function createXStateStepper<M extends AnyStateMachine>(
   machine: M,
   onMicrostep?: OnMicrostep,
 ): PureStepper<M> {
-  const subject = { machine, onMicrostep, delivered: new Set<string>(), awaited: new Set<string>() };
+  const subject = { machine, onMicrostep, seen: new Set<string>(), doubted: new Set<string>() };
   const toStep = (snapshot: AnyMachineSnapshot) =>
     ({ snapshot, effects: listOwn(pendingOf(snapshot).last) }) as unknown as ChartStep<M>;
   return {

@@ -97,7 +97,7 @@ describe('a child machine', () => {
   it.each([
     ['an eventless transition', { always: 'b' }, ['open, done', 'open, cancelled']],
     ['a raised event', { entry: raise({ type: 'go' }), on: { go: 'b' } }, ['open, done', 'open, cancelled']],
-    ['a timer', { after: { 5: 'b' } }, ['open, signIn after 5 ms, done', 'open, cancelled']],
+    ['a timer', { after: { 5: 'b' } }, ['open, done', 'open, cancelled']],
     ['a timer that ends it', { after: { 5: 'end' } }, ['open, signIn after 5 ms', 'open, cancelled']],
     ['its end', { always: 'end' }, ['open', 'abstract: open, cancelled']],
     [

@@ -165,6 +165,30 @@ describe('the snapshot of a child', () => {
     ]);
   });
 
+  it('does not multiply the states if the machine never looks at it', () => {
+    expect(
+      pathsOf({
+        machine: create({ invoke: Array(20).fill({ src: 'child' }) }, { actors: { child: upload } }),
+        ...neverFails,
+      }).cutOff,
+    ).toBeNull();
+  });
+
+  it('may have a context that grows, if the machine does not read it', () => {
+    const createWaiter = (ticks: number) => {
+      const count = { target: 'on', reenter: true, actions: assign({ n: ({ context }) => context.n + 1 }) };
+      const on = {
+        after: { 10: [{ guard: ({ context }: Args) => context.n === ticks, target: 'end' }, count] },
+      };
+      const src = create({ context: { n: 1 }, initial: 'on', states: { on, end: { type: 'final' } } });
+      return create({ initial: 'busy', states: { busy: { invoke: { src, onDone: 'ready' } }, ready: {} } });
+    };
+    expect(findReady({ machine: createWaiter(20), invariants: { holds: () => true } }).steps).toHaveLength(
+      20,
+    );
+    expect(findReady(createWaiter(1e9))).toMatchObject({ kind: 'real', name: 'done' });
+  });
+
   it('has its error', () => {
     const machine = createParent(upload, 1, ([one]) => one!.error === 'full', { 'xstate.error.actor.*': {} });
     expect(findReady({ machine, errors: { child: ['offline', 'full'] } }).kind).toBe('real');
