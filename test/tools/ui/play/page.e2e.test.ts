@@ -224,46 +224,46 @@ describe.skipIf(executable === null)('the page, in a browser', () => {
     expect(await page.locator('.verdict').count()).toBe(0);
   });
 
-  it('calls a question solved only after a solution, and says when it is too late for one', async () => {
-    await open('#t=0');
-    const ask = async (id: string, speed: string) => {
-      const { scenes, question } = storyNamed(id);
-      await follow(`story=${id}`);
-      await page.getByLabel('speed').selectOption(speed);
-      for (const { text } of scenes) {
-        await says('.told', text);
-        await button('Next').click();
-      }
-      await says('.told', question.hint);
-    };
-    const isStillOpen = async () => {
-      // The guide follows the game within 200 ms.
-      await page.waitForTimeout(400);
-      expect(await page.locator('.answer').count()).toBe(0);
-    };
-    await ask('survival', '0');
-    await page.getByLabel('time').fill('1000');
-    await button(/^previous event/).click();
-    await isStillOpen();
+  /** Opens the question of a story. */
+  async function ask(id: string, speed: string): Promise<void> {
+    const { scenes, question } = storyNamed(id);
+    await open(`#story=${id}`);
+    await page.getByLabel('speed').selectOption(speed);
+    for (const { text } of scenes) {
+      await says('.told', text);
+      await button('Next').click();
+    }
+    await says('.told', question.hint);
+  }
 
+  it('does not take a step back for a solution', async () => {
+    await ask('survival', '0');
+    await button(/^previous event/).click();
+    await button(/^previous event/).click();
+    // The guide and the list of events are drawn together.
+    await says('.notes li', 'A client sends “write 2”');
+    expect(await page.locator('.answer').count()).toBe(0);
+  });
+
+  it('does not take two concurrent writes for a lost one', async () => {
     await ask('clocks', '0');
     for (const node of ['n1', 'n2']) {
       await page.locator(`[data-member=${node}] .name`).click();
       await button(`Deselect ${node}`).waitFor();
       await button('Write').click();
     }
-    await page.getByLabel('speed').selectOption('1');
+    await page.getByLabel('speed').selectOption('0.1');
     await button('Play').click();
-    await says('body', 'write 3: ok');
-    await isStillOpen();
+    await says('.guide + .details', /write [23]: ok.*write [23]: ok/s);
+    expect(await page.locator('.answer').count()).toBe(0);
+  });
 
-    for (const id of ['stale-read', 'vote']) {
-      await ask(id, '1');
-      await button('Play').click();
-      await says('.told', 'Press Again');
-      await button('Again').click();
-      await says('.told', storyNamed(id).question.hint);
-    }
+  it.each(['stale-read', 'vote'])('says when it is too late for the question of %s', async (id) => {
+    await ask(id, '1');
+    await button('Play').click();
+    await says('.told', 'Press Again');
+    await button('Again').click();
+    await says('.told', storyNamed(id).question.hint);
   });
 
   it('shows the failure of a long run', async () => {

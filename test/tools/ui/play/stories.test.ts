@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
 import { PlaySession } from '../../../../src/tools/ui/play/session.ts';
-import { STORIES } from '../../../../src/tools/ui/play/stories/index.ts';
+import { STORIES, storyNamed } from '../../../../src/tools/ui/play/stories/index.ts';
 import { clipsOf, judgeAnswer, type Story } from '../../../../src/tools/ui/play/stories/story.ts';
 
 const MAX_SEEDS = 3000;
@@ -58,3 +58,15 @@ it.each(STORIES)(
     }
   },
 );
+
+it('with correct clocks, no two writes solve the question about clocks', () => {
+  const story = storyNamed('clocks');
+  const { options, fromMs } = clipsOf(story).at(-1)!;
+  for (const node of ['n1', 'n2', 'n3'])
+    for (const gapMs of [0, 10, 40, 70, 200]) {
+      const session = new PlaySession(options, fromMs).play(['write:n1']);
+      session.advance(fromMs + gapMs);
+      session.play([`write:${node}`]).advance(fromMs + 600, () => story.question.isSolved(session));
+      expect(story.question.isSolved(session), `at ${node} after ${gapMs} ms`).toBe(false);
+    }
+});
