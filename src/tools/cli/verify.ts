@@ -7,6 +7,7 @@ import { counted, formatNumber } from '../../core/util/format.ts';
 import { commandLine } from '../../core/util/shell.ts';
 import { UsageError } from '../../core/util/usage.ts';
 import { createDecoder, NotUtf8Error } from '../../core/util/utf8.ts';
+import { findJsonFault } from '../../core/wire/values.ts';
 import { Column } from '../histories/column.ts';
 import { HistoryError, type HistoryEvent } from '../histories/history.ts';
 import { findInitialValue, withEmptyRegisters } from '../histories/initial-value.ts';
@@ -162,8 +163,11 @@ function readInitialValue(text: string | undefined, workload: string): Json | un
     );
   }
   const value = parseJson(text) as Json | undefined;
-  if (value !== undefined) return value;
-  throw new UsageError(`--initial-value is "${text}"`, `it takes JSON, such as 0, null or '"text"'`);
+  if (value !== undefined && findJsonFault(text, value, 'it') === null) return value;
+  throw new UsageError(
+    `--initial-value is "${text}"`,
+    `it takes JSON, such as 0, null or '"text"', with numbers that a double can hold`,
+  );
 }
 
 /** A note for a history that begins with a value which no client has written; none for other histories. */
@@ -257,7 +261,7 @@ function printed(file: string, recording: HistoryRecording, verdict: HistoryVerd
 }
 
 /** How much of the heap the history may take, and a search with it. The rest is for the tables of a checker. */
-const HEAP_SHARES = { history: 0.4, search: 0.7 } as const;
+const HEAP_SHARES = { history: 0.65, search: 0.75 } as const;
 
 /** A history that is read once, in chunks. */
 class HistoryFile {
