@@ -49,7 +49,8 @@ export type DurableActorEvent =
   | { readonly type: 'remove' }
   /** An operator has the actor rewritten for the current version of its machine, without sending it an event. */
   | { readonly type: 'migrate' }
-  | { readonly type: 'message' }
+  /** An event from another actor or from SQL. Only the latter can have an input. */
+  | { readonly type: 'message'; readonly hasInput: boolean }
   | { readonly type: 'timer' }
   | { readonly type: 'invocation' }
   /** A new owner has found the actor. `isOutdated` says that an earlier version of its machine has stored it. */
@@ -123,8 +124,7 @@ export const durableActorMachine = setup({
     holdMessage: effects(({ step }) => (step?.cause === 'message' ? [{ type: 'hold' }] : [])),
   },
   guards: {
-    isImplicit: guard(({ isExplicit }) => !isExplicit),
-    mayCreate: guard('send', ({ isExplicit }, { hasInput }) => hasInput || !isExplicit),
+    mayCreate: guard('send', 'message', ({ isExplicit }, { hasInput }) => hasInput || !isExplicit),
     isOutdated: guard('recover', (_context, { isOutdated }) => isOutdated),
     hasDeadLetters: guard('retry', (_context, { hasDeadLetters }) => hasDeadLetters),
     isFinal: guard('step.taken', (_context, { isFinal }) => isFinal),
@@ -162,10 +162,7 @@ export const durableActorMachine = setup({
       on: {
         create: { target: 'stepping', actions: 'beginFirstStep' },
         send: { guard: 'mayCreate', target: 'stepping', actions: 'beginFirstStep' },
-        message: [
-          { guard: 'isImplicit', target: 'stepping', actions: 'beginFirstStep' },
-          { actions: 'hold' },
-        ],
+        message: [{ guard: 'mayCreate', target: 'stepping', actions: 'beginFirstStep' }, { actions: 'hold' }],
       },
     },
     active: {

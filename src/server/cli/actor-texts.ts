@@ -184,14 +184,15 @@ function deadLetterLines({ deadLetters, deadLetterCount }: DetailedSnapshot): re
 }
 
 function invocationLines(
-  { id, src, kind, key, ageMs, attempts, waiting, error, retryAt }: OpenInvocation,
+  { id, src, kind, key, ageMs, attempts, waiting, waitsFor, concurrencyKey, error, retryAt }: OpenInvocation,
   isHalted: boolean,
 ): readonly string[] {
-  const wait = retryAt === null ? 'waiting for a slot' : `next attempt in ${span(retryAt - wallMs())}`;
+  const wait = waitsFor === 'retry' ? `next attempt in ${span(retryAt! - wallMs())}` : 'waiting for a slot';
   const doing = isHalted ? 'stopped' : waiting ? wait : 'running';
   const name = id === src || src.startsWith('xstate.') ? id : `${src} as ${id}`;
   return [
     `${name} (${kind}): ${doing}, open for ${span(ageMs)}, ${counted(attempts, 'attempt')}`,
+    ...(concurrencyKey == null ? [] : [`  concurrency key: ${JSON.stringify(concurrencyKey)}`]),
     ...(error === null ? [] : [`  last error: ${error}`]),
     `  key: ${key}`,
   ];

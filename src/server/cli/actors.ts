@@ -61,6 +61,7 @@ const BASE = command(
   .option('--via <url>', 'HTTP address of any node in the cluster')
   .addOption(tokenFileOption())
   .addOption(tlsCaOption())
+  .option('--input <json>', 'with send: the input from which a missing actor is created')
   .option('--value <state>', 'with replace: the new state, such as paid, shipping.packed or JSON')
   .option('--context <json>', 'with replace: the whole new context')
   .option(
@@ -160,7 +161,7 @@ const ACTIONS: { readonly [name: string]: Action } = {
   list: { operands: 'TYPE', options: [...SELECTORS, 'limit'], run: list },
   show: { operands: 'TYPE ID', options: [], run: show },
   history: { operands: 'TYPE ID', options: ['limit'], run: history },
-  send: { operands: 'TYPE ID EVENT', options: [], run: send },
+  send: { operands: 'TYPE ID EVENT', options: ['input'], run: send },
   ...Object.fromEntries(REPAIR_NAMES.map((name) => [name, repair(name)])),
   replace: repair('replace', 'value', 'context'),
   delete: repair('delete'),
@@ -340,26 +341,36 @@ async function show({ cluster, given, print }: Session, type: string, id: string
   return true;
 }
 
-async function send({ cluster, print }: Session, type: string, id: string, text: string): Promise<boolean> {
+async function send(
+  { cluster, given, print }: Session,
+  type: string,
+  id: string,
+  text: string,
+): Promise<boolean> {
   const event = /^\s*[{[]/.test(text) ? objectIn('EVENT', text) : { type: text };
-  const snapshot = await cluster.actor(type, id).send(event as { type: string });
+  const input = given.input === undefined ? undefined : jsonIn('--input', given.input, 'JSON');
+  const snapshot = await cluster.actor(type, id).send(event as { type: string }, { input });
   await print(snapshot, () => texts.headline(`${type} ${id}`, snapshot));
   return true;
 }
 
 function objectIn(name: string, text: string): object {
+  return jsonIn(name, text, 'a JSON object') as object;
+}
+
+function jsonIn(name: string, text: string, kind: 'JSON' | 'a JSON object'): unknown {
   let problem = 'it is not an object';
   try {
     const value: unknown = fromJson(text);
     const fault = findJsonFault(text, value, 'it');
-    if (isFields(value) && fault === null) return value;
+    if ((kind === 'JSON' || isFields(value)) && fault === null) return value;
     problem = fault ?? problem;
   } catch (error) {
     problem = (error as Error).message;
   }
   throw new UsageError(
     `${name} is ${text}: ${problem}`,
-    `it takes a JSON object in single quotes, such as '{"a": 1}'`,
+    `it takes ${kind} in single quotes, such as '{"a": 1}'`,
   );
 }
 

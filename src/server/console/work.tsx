@@ -122,16 +122,17 @@ export function Work({ path, actor }: { readonly path: string; readonly actor: A
         <ul>
           {invocations
             .slice(0, MAX_SHOWN)
-            .map(({ id, src, key, kind, since, attempts, waiting, error, retryAt }) => (
+            .map(({ id, src, key, kind, since, attempts, waiting, concurrencyKey, error, retryAt }) => (
               <li key={key} title={`id ${id}, idempotency key ${key}`}>
                 <b>{src.startsWith('xstate.') ? id : src}</b>{' '}
                 <i>
                   {kind}, pending for {ageText(since)}, {counted(attempts, 'attempt')}
-                  {retryAt !== null && waiting
+                  {retryAt !== null && retryAt > nowMs() && waiting
                     ? `, next attempt in ${spanText(retryAt - nowMs())}`
                     : waiting
                       ? ', waiting for a slot'
                       : ''}
+                  {concurrencyKey == null ? '' : `, concurrency key ${JSON.stringify(concurrencyKey)}`}
                 </i>
                 {error === null ? null : <p class="wrong">{error}</p>}
               </li>

@@ -78,6 +78,8 @@ export type OutboxMessage = {
   readonly traceparent?: string;
   /** An application has sent it, with the SQL function `send`. It is validated as a client's event is. */
   readonly isExternal?: true;
+  /** The input with which an external event creates its receiver if that is missing, as JSON. */
+  readonly input?: string;
   /** The plain idempotency key of an external event. */
   readonly idempotencyKey?: string;
   /** Marks a dead letter, which the receiver's code could not handle. Later messages overtake it. */
@@ -109,10 +111,16 @@ export type MessageQuery = {
   readonly characters: number;
 };
 
+/** The length of a message's event and input. */
+export function measureMessage({ event, input = '' }: OutboxMessage): number {
+  return event.length + input.length;
+}
+
 /** The counts of one new message. */
-export function countMessage({ from: sender, to, event, isDeadLetter }: OutboxMessage): MailboxCounts {
+export function countMessage(message: OutboxMessage): MailboxCounts {
+  const { from: sender, to, isDeadLetter } = message;
   if (isDeadLetter) return { to, sender, waiting: 0, characters: 0, deadLetters: 1 };
-  return { to, sender, waiting: 1, characters: event.length, deadLetters: 0 };
+  return { to, sender, waiting: 1, characters: measureMessage(message), deadLetters: 0 };
 }
 
 /**

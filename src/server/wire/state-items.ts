@@ -49,8 +49,10 @@ function isEncodedListing(listing: unknown): boolean {
 
 export function isOutboxMessage(value: unknown): boolean {
   if (!isFields(value) || typeof value.sentMs !== 'number') return false;
-  const { id, from, to, event, child = '', invocation = '', idempotencyKey = '' } = value;
-  return [id, from, to, event, child, invocation, idempotencyKey].every((field) => typeof field === 'string');
+  const { id, from, to, event, child = '', invocation = '', idempotencyKey = '', input = '' } = value;
+  return [id, from, to, event, child, invocation, idempotencyKey, input].every(
+    (field) => typeof field === 'string',
+  );
 }
 
 /** The schemas of the server's items, by the beginning of their names. */

@@ -21,7 +21,6 @@ const CAUSES: readonly DurableActorEvent[] = [
       'discard',
       'remove',
       'migrate',
-      'message',
       'timer',
       'invocation',
     ] as const
@@ -29,6 +28,7 @@ const CAUSES: readonly DurableActorEvent[] = [
     type,
   })),
   ...[true, false].map((hasInput) => ({ type: 'send', hasInput }) as const),
+  ...[true, false].map((hasInput) => ({ type: 'message', hasInput }) as const),
   ...[true, false].map((hasDeadLetters) => ({ type: 'retry', hasDeadLetters }) as const),
   ...[true, false].map((isOutdated) => ({ type: 'recover', isOutdated }) as const),
 ];

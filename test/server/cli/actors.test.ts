@@ -2,7 +2,7 @@ import { mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { expect, it, onTestFinished, vi } from 'vitest';
-import { assign, createMachine } from 'xstate';
+import { assign, createMachine, fromPromise, setup } from 'xstate';
 import { progressText } from '../../../src/server/cli/actor-texts.ts';
 import { actorsCommand } from '../../../src/server/cli/actors.ts';
 import { startNode } from '../../../src/server/index.ts';
@@ -59,12 +59,31 @@ it.each([
   ['replace job a', 'replace needs --value or --context'],
   ['replace job --all --context [1]', '--context is [1]'],
   ['send job a {type}', 'EVENT is {type}'],
+  ['send job a END --input {n}', '--input is {n}'],
 ])('rejects "%s" before it contacts a node', async (line, message) => {
   const refused = run('http://127.0.0.1:1', ...line.split(' ').filter(Boolean));
   await expect(refused).rejects.toMatchObject({
     message: expect.stringContaining(message),
     hint: expect.any(String),
   });
+});
+
+it('creates an actor from the input of an event, and shows for which key its invocation waits', async () => {
+  const call = fromPromise(() => new Promise(() => {}));
+  const queued = setup({ actors: { call } }).createMachine({
+    meta: { creation: 'explicit', sources: { call: { concurrency: 1, concurrencyKey: String } } },
+    context: ({ input }) => ({ input }),
+    initial: 'idle',
+    states: {
+      idle: { on: { GO: 'busy' } },
+      busy: { invoke: { src: 'call', input: ({ context }) => context.input } },
+    },
+  });
+  const { urls } = await ownNodes({ queued });
+  for (const id of ['a', 'b']) await run(urls[0], 'send', 'queued', id, 'GO', '--input', '"acme"');
+  await expect
+    .poll(async () => (await run(urls[0], 'show', 'queued', 'b')).out, { timeout: 60_000 })
+    .toMatch(/waiting for a slot.*\n +concurrency key: "acme"/);
 });
 
 it('explains failures, reports refusals, and prints JSON', async () => {

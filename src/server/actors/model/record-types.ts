@@ -99,6 +99,8 @@ export type Invocation = {
   readonly attempts: number;
   /** Set while the invocation is not running because it is waiting for a concurrency slot or for a retry. */
   readonly isWaiting?: true | undefined;
+  /** The beginning of the concurrency key for which it waits. It is only shown: each owner computes the key again. */
+  readonly concurrencyKey?: string | undefined;
   /** The number of attempts that failed or timed out and were retried. */
   readonly failures?: number | undefined;
   /** The error message of the latest failed attempt. */

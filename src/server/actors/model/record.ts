@@ -217,7 +217,9 @@ export function explainActor(row: ActorRow, sinceMs: number, nowMs: number): Jso
       if (invocation === undefined) return [];
       const { kind, sinceMs: since, attempts, isWaiting = false, error = null, retryMs = null } = invocation;
       const ageMs = Math.max(0, Math.round(nowMs - since));
-      return { id, src, kind, key, since, ageMs, attempts, waiting: isWaiting, error, retryAt: retryMs };
+      const waitsFor = !isWaiting ? null : retryMs !== null && retryMs > nowMs ? 'retry' : 'slot';
+      const wait = { waiting: isWaiting, waitsFor, concurrencyKey: invocation.concurrencyKey ?? null };
+      return { id, src, kind, key, since, ageMs, attempts, ...wait, error, retryAt: retryMs };
     }),
     children: machines.map(({ id, src, value, parent, hasEnded }, position) => ({
       id,

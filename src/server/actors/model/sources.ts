@@ -12,8 +12,8 @@ import { detectInvocationKind } from './xstate.ts';
  */
 export type SourceOptions = {
   /**
-   * The maximum number of concurrent calls to this promise actor; further calls wait. Default: half of the capacity
-   * that other promise actors are not using.
+   * The maximum number of concurrent calls to this promise actor in the whole cluster. Further calls wait, and start
+   * oldest first. Default: half of the capacity that other promise actors are not using.
    */
   readonly concurrency?: number;
   /**

@@ -9,6 +9,8 @@ import type { Issue } from '../model/schemas.ts';
 import type { Checked } from '../step/step.ts';
 import type { OwnerDependencies } from './ports.ts';
 
+type ValidMessage = Extract<Checked, { kind: 'valid' }>;
+
 /** The time limit for an asynchronous schema. After it, the event is rejected, so that later events are not blocked. */
 const SCHEMA_TIMEOUT_MS = 30_000;
 /** The delay before validation is retried, if the executor was unavailable. */
@@ -56,30 +58,37 @@ export class ExternalValidator {
   }
 
   /** Runs the checks that need no user code. Returns null if the machine's schemas still have to run. */
-  #checkWithoutSchema({ to, event: text }: OutboxMessage): Checked | null {
+  #checkWithoutSchema({ to, event: text, input }: OutboxMessage): Checked | null {
     const type = this.#deps.types.get(splitName(to)[0]);
     const event: unknown = fromJson(text);
     if (!isClientEvent(event))
       return createInvalid('an event must be an object with a type, which does not begin with "xstate."');
-    const fault = findJsonFault(text, event, 'the event');
+    const fault =
+      findJsonFault(text, event, 'the event') ??
+      (input === undefined ? null : findJsonFault(input, fromJson(input), 'the input'));
     if (fault !== null) return createInvalid(fault);
     // Accept the event if the actor type is unknown. The step that delivers it reports that error.
-    if (type === undefined) return { kind: 'valid', event: text };
+    if (type === undefined) return { kind: 'valid', event: text, input };
     const problem = findRouteProblem(type, event.type);
     if (problem !== null) return createInvalid(problem);
     if (type.schemas !== null) return null;
-    if (knowsEvent(type.machine, event.type)) return { kind: 'valid', event: text };
+    if (knowsEvent(type.machine, event.type)) return { kind: 'valid', event: text, input };
     return createInvalid(`the machine ${type.machine.id} does not know ${event.type}`);
   }
 
-  /** Validates a message in the executor. Calls `next` when the result is recorded, or when it is time to retry. */
-  #runSchemas(message: OutboxMessage, next: () => void): void {
+  /**
+   * Validates a message in the executor. Calls `next` when the result is recorded, or when it is time to retry.
+   * @param withEvent the result for its event, if the input is validated now
+   */
+  #runSchemas(message: OutboxMessage, next: () => void, withEvent?: ValidMessage): void {
     const { executor, timers } = this.#deps;
     const [type, id] = splitName(message.to);
     const name = `schema ${executor.createId()}`;
     const finish = (checked?: Checked) => {
       this.#pendingTimers.delete(name);
       timers.clear(name);
+      if (checked?.kind === 'valid' && message.input !== undefined && withEvent === undefined)
+        return this.#runSchemas(message, next, checked);
       if (checked !== undefined) this.#results.set(message, checked);
       next();
     };
@@ -87,24 +96,31 @@ export class ExternalValidator {
     timers.set(name, SCHEMA_TIMEOUT_MS, () =>
       finish(createInvalid(`its schema takes more than ${SCHEMA_TIMEOUT_MS} ms`)),
     );
-    const call: ValidateCall = { type, id, field: 'event', sent: { text: message.event, format: 'encoded' } };
+    const field = withEvent === undefined ? 'event' : 'input';
+    const call: ValidateCall = { type, id, field, sent: { text: message[field]!, format: 'encoded' } };
     executor.call<Validation>('validate', call, (returned) => {
       if (!this.#pendingTimers.has(name)) return;
       const isLost = returned.failure !== undefined && returned.isLost;
       if (!isLost || (returned.isSuspect && this.#suspects.has(message)))
-        return finish(toChecked(returned, message.event));
+        return finish(toChecked(returned, message, withEvent));
       if (returned.isSuspect) this.#suspects.add(message);
       timers.set(name, RETRY_MS, () => finish());
     });
   }
 }
 
-function toChecked(returned: CallResult<Validation>, originalEvent: string): Checked {
+function toChecked(
+  returned: CallResult<Validation>,
+  message: OutboxMessage,
+  withEvent?: ValidMessage,
+): Checked {
   if (returned.failure !== undefined) return createInvalid(`its schema fails: ${returned.failure}`);
-  if ('issues' in returned.value) return createInvalid(formatIssues('event', returned.value.issues));
+  if ('issues' in returned.value)
+    return createInvalid(formatIssues(withEvent ? 'input' : 'event', returned.value.issues));
   const { text, implicitIssues } = returned.value;
+  if (withEvent !== undefined) return { kind: 'valid', event: withEvent.event, input: text ?? message.input };
   const creationProblem = implicitIssues && formatIssues('input', implicitIssues);
-  return { kind: 'valid', event: text ?? originalEvent, creationProblem };
+  return { kind: 'valid', event: text ?? message.event, creationProblem };
 }
 
 function createInvalid(reason: string): Checked {

@@ -10,11 +10,13 @@ import { computeBackoffMs, MAX_PROMISES, type SlotRequest, type Source } from '.
 import type { AttemptOutcome } from '../step/actor-monitor.ts';
 import { type Edit, formatName } from '../step/step.ts';
 import { CrashPolicy } from './crash-policy.ts';
+import type { PermitRequest, Permits } from './permits.ts';
 import type { Backlog, OwnerDependencies } from './ports.ts';
 import { Slots } from './slots.ts';
 import { type Handover, type RunningPromise, WindDown } from './wind-down.ts';
 
 type InvocationsDependencies = OwnerDependencies & {
+  readonly permits: Permits | undefined;
   epochOf(name: string): string;
   holds(name: string): boolean;
   /** Whether the actor has jobs that are not committed yet. */
@@ -44,6 +46,13 @@ type OpenInvocation = SlotRequest & {
    * - `ended`: it has produced a result or was stopped.
    */
   phase: 'waiting' | 'starting' | 'running' | 'ended';
+  /** Whether it waits for its permit. It waits for a slot only after that. */
+  awaitsPermit: boolean;
+  /**
+   * Whether it has ended, and keeps its slot and permit until its result is committed. Otherwise a failover could
+   * repeat it after a younger invocation has started.
+   */
+  keepsSlot: boolean;
   /** The number of the actor's latest commit that still had this invocation. */
   seenInCommit: number;
   /** The id of the running attempt. Each retry or restart is a new attempt. */
@@ -80,6 +89,8 @@ const PROBATION = { capacity: 256, weights: [0, 0, 1, 16, 256], ms: 2000 } as co
  * restarts up to `starts` invocations.
  */
 const RECOVERY_RATE = { tickMs: 25, actors: 100, starts: 25 } as const;
+/** A waiting invocation stores this many characters of its concurrency key. */
+const SHOWN_KEY_LENGTH = 200;
 
 /**
  * Decides when the executor starts and stops promises, callbacks and observables. An invocation starts after the step that invoked it commits, and is
@@ -112,6 +123,11 @@ export class Invocations {
    */
   #unrecovered: string[] = [];
   /**
+   * The actors whose recovery has not finished. Any of them may have the oldest invocation of a key, so the sources
+   * with a `concurrency` wait for them all. Their rows are still loaded only a few at a time.
+   */
+  readonly #awaited = new Set<string>();
+  /**
    * The number of actors currently being loaded for recovery. It is subtracted from the next tick's quota
    * (`RECOVERY_RATE.actors`), so that recovery does not starve client requests.
    */
@@ -138,6 +154,15 @@ export class Invocations {
       hasWork: (name) => this.#actors.has(name) || deps.isBusy(name),
       isThrottled: () => this.#slots.isThrottled,
       onRelease: () => this.#unpark(),
+    });
+    deps.permits?.listen({
+      isRecovering: () => this.#awaited.size > 0,
+      onGranted: (name, key) => {
+        const open = this.#actors.get(name)?.open.get(key);
+        if (!open?.awaitsPermit) return;
+        this.#enqueue(open);
+        this.#dispatch();
+      },
     });
   }
 
@@ -177,6 +202,7 @@ export class Invocations {
    */
   recover(names: readonly string[]): void {
     if (names.length === 0) return;
+    for (const name of names) this.#awaited.add(name);
     this.#unrecovered = names.toReversed().concat(this.#unrecovered);
     this.#tick();
   }
@@ -184,6 +210,39 @@ export class Invocations {
   /** Called when one of the actors passed to `recover` has been loaded and its recovery step has run. */
   onRecovered(): void {
     this.#recoveringCount -= 1;
+  }
+
+  /** Called when `follow` has seen the invocations of an actor that was passed to `recover`, or will not see them soon. */
+  stopAwaiting(name: string): void {
+    if (!this.#awaited.delete(name) || this.#awaited.size > 0) return;
+    this.#deps.permits?.onRecovered();
+    this.#dispatch();
+  }
+
+  /** Lets other invocations pass those of an actor that can take no step for an unknown time. */
+  onBlocked(name: string): void {
+    this.stopAwaiting(name);
+    for (const open of this.#actors.get(name)?.open.values() ?? []) {
+      if (!open.keepsSlot) continue;
+      this.#endAttempt(open);
+      this.#releasePermit(open);
+      this.#dispatch();
+    }
+  }
+
+  /**
+   * Requests the permits for the invocations that an uncommitted step has created. They then have their places in the
+   * queue before a client learns of the step, and sends the next job to another owner.
+   */
+  requestPermits(name: string, row: ActorRow | null, { sources }: Pick<StepReport, 'sources'>): void {
+    const { permits, epochOf } = this.#deps;
+    if (permits === undefined || sources === undefined || ![...sources.values()].some(isLimited)) return;
+    for (const { key, invocation } of listInvocations(row, name)) {
+      const request = sources.get(key);
+      if (request === undefined || !isLimited(request) || this.#actors.get(name)?.open.has(key)) continue;
+      if (invocation.epoch === epochOf(name) && !invocation.isWaiting)
+        permits.request(buildPermitRequest(name, key, request, invocation.sinceMs));
+    }
   }
 
   /**
@@ -262,7 +321,8 @@ export class Invocations {
   onSettled({ id, outcome, retriedError, delayMs }: Extract<ActorReport, { type: 'settled' }>): void {
     const open = this.#running.get(id);
     if (open === undefined) return;
-    this.#endAttempt(open, outcome);
+    this.#endAttempt(open, outcome, isLimited(open) && outcome !== 'stopped');
+    if (!open.keepsSlot) this.#releasePermit(open);
     // A shutdown may have caused the failure, so it counts as no retry. The next owner still keeps a named delay.
     if (retriedError !== undefined && !this.#deps.executor.isDraining)
       this.#retry(open, retriedError, delayMs);
@@ -296,7 +356,7 @@ export class Invocations {
       open.phase = 'waiting';
       open.invocation = { ...open.invocation, isWaiting: true };
       this.#endProbation(open);
-      this.#slots.enqueue(open, open.invocation.sinceMs);
+      this.#enqueue(open);
     }
     this.#unpark();
     return culprit;
@@ -383,7 +443,7 @@ export class Invocations {
     for (const open of this.#parked) {
       if (this.#mustWait(open)) continue;
       this.#parked.delete(open);
-      this.#slots.enqueue(open, open.invocation.sinceMs);
+      this.#enqueue(open);
     }
     this.#dispatch();
   }
@@ -410,6 +470,8 @@ export class Invocations {
       keyProblem,
       invocation,
       phase: 'waiting',
+      awaitsPermit: false,
+      keepsSlot: false,
       seenInCommit: actor.commits,
       attemptId: null,
       mark: null,
@@ -419,12 +481,19 @@ export class Invocations {
     };
     this.#sources.set(sourceKey, source);
     actor.open.set(child.key, open);
-    const { attempts, failures = 0, retryMs, isWaiting, sinceMs } = invocation;
+    const { attempts, failures = 0, retryMs, isWaiting } = invocation;
     if (invocation.epoch === epochOf(actor.name) && !isWaiting) {
       const mayStart = !this.#isStopping && holds(actor.name) && !this.#mustWait(open);
-      if (mayStart && this.#slots.take(open)) return this.#start(open, row);
+      if (mayStart && !this.#awaitsRecovery(open) && this.#requestPermit(open) && this.#slots.take(open))
+        return this.#start(open, row);
       this.#updateInvocation(open, { attempts: attempts - 1, isWaiting: true });
-    } else if (retryMs !== undefined) {
+      return this.#enqueue(open);
+    }
+    // Show an operator that it waits, and for which key. Its count of crashes stays the same.
+    const stored = child.invocation;
+    if (isLimited(open) && (!stored.isWaiting || stored.concurrencyKey !== showKey(open)))
+      this.#updateInvocation(open, { isWaiting: true, crashes: countCrashes(invocation) || undefined });
+    if (retryMs !== undefined) {
       // Cap the wait at one full back-off period, in case the previous owner's clock was ahead of ours. A named delay
       // can have any length.
       const longestMs = source.namesDelays ? Infinity : computeBackoffMs(source, failures);
@@ -433,7 +502,32 @@ export class Invocations {
       const reason = `${formatName(actor.name)} fails in "${child.id}": ${MAX_CRASHES} owners crashed soon after starting it, so it may kill its process`;
       return submit(actor.name, { type: 'suspend', reason, source: 'invocations' });
     } else if (probationWeight(invocation) > 1) return this.#addSuspect(open);
-    this.#slots.enqueue(open, sinceMs);
+    this.#enqueue(open);
+  }
+
+  /**
+   * Lets an invocation wait for its permit, and then for a slot.
+   * @param sinceMs its place among the invocations of a source without a `concurrency`
+   */
+  #enqueue(open: OpenInvocation, sinceMs = open.invocation.sinceMs): void {
+    open.awaitsPermit = !this.#requestPermit(open);
+    if (!open.awaitsPermit) this.#slots.enqueue(open, isLimited(open) ? rankOf(open) : sinceMs);
+  }
+
+  /** Reports whether the invocation has its permit, or needs none. */
+  #requestPermit(open: OpenInvocation): boolean {
+    const { permits } = this.#deps;
+    if (permits === undefined || !isLimited(open)) return true;
+    return permits.request(buildPermitRequest(open.actor.name, open.child.key, open, rankOf(open)));
+  }
+
+  #releasePermit(open: OpenInvocation): void {
+    if (isLimited(open)) this.#deps.permits?.release(open.actor.name, open.child.key);
+  }
+
+  /** Whether an older invocation may still be unknown. Where there are permits, their queue knows it. */
+  #awaitsRecovery(open: OpenInvocation): boolean {
+    return this.#awaited.size > 0 && isLimited(open) && this.#deps.permits === undefined;
   }
 
   /** Assigns free concurrency slots to waiting invocations, and records a new attempt for each. */
@@ -441,7 +535,9 @@ export class Invocations {
     const { epochOf, holds } = this.#deps;
     const isInherited = ({ actor, invocation }: OpenInvocation) => invocation.epoch !== epochOf(actor.name);
     while (!this.#isStopping) {
-      const open = this.#slots.next((tracked) => this.#restartBudget > 0 || !isInherited(tracked));
+      const open = this.#slots.next(
+        (tracked) => !this.#awaitsRecovery(tracked) && (this.#restartBudget > 0 || !isInherited(tracked)),
+      );
       if (open === undefined) break;
       const { actor, invocation } = open;
       if (!holds(actor.name)) {
@@ -451,6 +547,8 @@ export class Invocations {
       if (this.#mustWait(open)) {
         this.#slots.release(open);
         this.#parked.add(open);
+        // An invocation that waits for a handover keeps its place.
+        if (this.#crashPolicy.holdsBack(actor.name)) this.#releasePermit(open);
         continue;
       }
       if (this.#probationWeight + probationWeight(invocation) > PROBATION.capacity) {
@@ -494,7 +592,7 @@ export class Invocations {
       if (next.phase === 'waiting') {
         capacity -= probationWeight(next.invocation);
         if (capacity < 0) break;
-        this.#slots.enqueue(next, this.#deps.wallMs());
+        this.#enqueue(next, this.#deps.wallMs());
       }
       this.#suspects.takeFirst();
     }
@@ -504,14 +602,17 @@ export class Invocations {
   }
 
   #takeUnrecovered(): readonly string[] {
-    const names = this.#unrecovered
-      .splice(Math.max(0, this.#unrecovered.length - (RECOVERY_RATE.actors - this.#recoveringCount)))
-      .filter((name) => this.#deps.holds(name));
+    const { holds } = this.#deps;
+    const quota = RECOVERY_RATE.actors - this.#recoveringCount;
+    const taken = this.#unrecovered.splice(Math.max(0, this.#unrecovered.length - quota));
+    for (const name of taken) if (!holds(name)) this.stopAwaiting(name);
+    const names = taken.filter(holds);
     this.#recoveringCount += names.length;
     return names.reverse();
   }
 
   #addSuspect(open: OpenInvocation): void {
+    this.#releasePermit(open);
     this.#suspects.add(countCrashes(open.invocation), open);
     this.#tickSoon();
   }
@@ -528,7 +629,8 @@ export class Invocations {
 
   #updateInvocation(open: OpenInvocation, change: Partial<Invocation>): void {
     const { name } = open.actor;
-    open.invocation = { ...open.invocation, ...change };
+    const invocation = { ...open.invocation, ...change };
+    open.invocation = { ...invocation, concurrencyKey: invocation.isWaiting ? showKey(open) : undefined };
     this.#unsaved.set(name, (this.#unsaved.get(name) ?? new Map()).set(open.child.key, open.invocation));
     this.#deps.wake();
   }
@@ -585,15 +687,19 @@ export class Invocations {
 
   #backOff(open: OpenInvocation, ms: number): void {
     const { timers, wallMs } = this.#deps;
+    if (open.keepsSlot) this.#endAttempt(open);
+    this.#releasePermit(open);
     open.phase = 'waiting';
+    // A retry that is due already must have its place when the recovery ends.
+    if (ms <= 0 && isLimited(open)) return this.#enqueue(open);
     timers.set(`delay ${open.child.key}`, Math.max(0, ms), () => {
-      this.#slots.enqueue(open, wallMs());
+      this.#enqueue(open, wallMs());
       this.#dispatch();
     });
   }
 
-  /** Releases the invocation's concurrency slot, and stops its attempt. A pending promise has its signal aborted. */
-  #endAttempt(open: OpenInvocation, outcome: AttemptOutcome = 'stopped'): void {
+  /** Stops the invocation's attempt, and releases its slot unless it keeps that. A pending promise has its signal aborted. */
+  #endAttempt(open: OpenInvocation, outcome: AttemptOutcome = 'stopped', keepsSlot = false): void {
     const { timers, executor, measure, wallMs } = this.#deps;
     const { child, source, phase, attemptId, beganMs } = open;
     open.phase = 'ended';
@@ -602,7 +708,9 @@ export class Invocations {
     this.#resuming.delete(open);
     this.#parked.delete(open);
     if (phase === 'waiting') this.#slots.remove(open);
-    else if (phase !== 'ended') this.#slots.release(open);
+    else if (!keepsSlot && (phase !== 'ended' || open.keepsSlot)) this.#slots.release(open);
+    open.keepsSlot = keepsSlot;
+    open.awaitsPermit = false;
     if (attemptId === null) return;
     this.#running.delete(attemptId);
     executor.send({ type: 'stop', id: attemptId });
@@ -618,7 +726,35 @@ export class Invocations {
     this.#deps.timers.clear(`probation ${open.child.key}`);
     this.#endProbation(open);
     this.#endAttempt(open);
+    this.#releasePermit(open);
   }
+}
+
+/** Whether a `concurrency` limits the invocation. One without a valid key only fails, so it takes no turn. */
+function isLimited({ source, keyProblem }: SlotRequest): boolean {
+  return source.concurrency !== undefined && keyProblem === undefined;
+}
+
+/**
+ * Orders by age. Among invocations of the same millisecond, one that was interrupted is first. Without keys, a retry
+ * joins the end of the queue, so that failing invocations cannot starve all others.
+ */
+function rankOf({ invocation, isInherited, source }: OpenInvocation): number {
+  if (!source.isKeyed && invocation.retryMs !== undefined) return invocation.retryMs;
+  return invocation.sinceMs - (isInherited ? 0.5 : 0);
+}
+
+function buildPermitRequest(
+  name: string,
+  key: string,
+  { source, concurrencyKey }: SlotRequest,
+  rank: number,
+): PermitRequest {
+  return { name, key, source: source.name, concurrencyKey, concurrency: source.concurrency!, rank };
+}
+
+function showKey({ concurrencyKey }: SlotRequest): string | undefined {
+  return concurrencyKey?.slice(0, SHOWN_KEY_LENGTH);
 }
 
 function isSameAttempt(a: Invocation, b: Invocation): boolean {

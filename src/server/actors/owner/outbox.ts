@@ -1,7 +1,12 @@
 import { invariant } from '../../../../machines/assert.ts';
 import { counted } from '../../../core/util/format.ts';
 import type { Notice } from '../../../core/wire/notice.ts';
-import type { ActorChange, MailboxCounts, OutboxMessage } from '../../wire/actor-changes.ts';
+import {
+  type ActorChange,
+  type MailboxCounts,
+  measureMessage,
+  type OutboxMessage,
+} from '../../wire/actor-changes.ts';
 import type { JobCause } from '../executor/protocol.ts';
 import { splitName } from '../model/record.ts';
 import { holdsMessage, type StepResult, writesOf } from '../step/result.ts';
@@ -320,7 +325,7 @@ export class Outbox {
     this.#store.readMessages({ to, isDeadLetter, after, limit, characters }, (messages) => {
       if (mailbox.batch !== batch) return;
       batch.open = messages.length;
-      const size = messages.reduce((sum, { event }) => sum + event.length, 0);
+      const size = messages.reduce((sum, message) => sum + measureMessage(message), 0);
       this.#resizeBatch(batch, messages.length, size);
       const last = messages.findIndex((message) => !this.#deps.deliver(message));
       this.#deps.setMessageFlow(to, mailbox.flow);
@@ -391,6 +396,6 @@ function countDelivery(mailbox: Mailbox, message: OutboxMessage, { taken, kept }
     return;
   }
   mailbox.waiting = Math.max(0, mailbox.waiting - 1);
-  mailbox.characters = Math.max(0, mailbox.characters - message.event.length);
+  mailbox.characters = Math.max(0, mailbox.characters - measureMessage(message));
   if (kept !== undefined) mailbox.deadLetters += 1;
 }

@@ -141,6 +141,7 @@ export class Owner {
     );
     this.#invocations = new Invocations({
       ...deps,
+      permits: store.permits,
       epochOf,
       holds: (name) => queue.holds(name),
       isBusy: (name) => queue.isBusy(name),
@@ -162,6 +163,7 @@ export class Owner {
       isInvoking: (name) => this.#invocations.has(name),
       hasRepeatedPromise: () => this.#invocations.hasRepeatedPromise(),
       freeTimerQuota: (name) => this.#timers.freeQuota(name),
+      onBlocked: (name) => this.#invocations.onBlocked(name),
       takenOverMs: () => this.#takenOverMs,
       reserveMs: () => RESERVE.leastMs + 2 * this.#peakLatencyAt(deps.wallMs()),
       complete: (job, cause, result) => this.#complete(job, cause, result),
@@ -399,6 +401,7 @@ export class Owner {
     if (row !== undefined) {
       actor.row = row;
       actor.writes += 1;
+      this.#invocations.requestPermits(actor.name, row, result);
     }
     if (row === null || emitted !== undefined) {
       actor.index = row === null ? 0 : null;
@@ -531,6 +534,7 @@ export class Owner {
     const { failure, kind } = result;
     if (cause.type === 'recover' && failure === undefined && kind === 'unchanged')
       this.#invocations.follow(job.actor.name, before, result, null);
+    if (cause.type === 'recover') this.#invocations.stopAwaiting(job.actor.name);
     // A `replace` request with an invalid state is an operator's mistake. The error response already tells the
     // operator, so do not log it as an actor failure.
     const isMistake = cause.type === 'replace' && failure?.stack === undefined;

@@ -33,6 +33,8 @@ type StepSchedulerDependencies = OwnerDependencies & {
   hasRepeatedPromise(): boolean;
   /** @see TimerPoller.freeQuota */
   freeTimerQuota(name: string): void;
+  /** Called while an actor waits for a full mailbox, which can take any time. */
+  onBlocked(name: string): void;
   /** Returns the wall-clock time at which this process last took over actors from another owner. */
   takenOverMs(): number;
   /** Returns how long before its request's deadline a step must start, by the latest measurements. */
@@ -377,6 +379,7 @@ export class StepScheduler {
       const isStuck = outbox.isBlocked(name) && !this.#backPressure.holdsMessages(name);
       if (isStuck || !EVENT_CAUSES.includes(cause.type)) return true;
       this.#deps.freeTimerQuota(name);
+      if (this.#backPressure.holdsMessages(name)) this.#deps.onBlocked(name);
       // The next job schedules the actor again. A synchronous store has queued it already.
       if (actor.queue.length > waiting.length) queue.schedule(actor);
       else actor.isScheduled = false;
@@ -498,6 +501,7 @@ export class StepScheduler {
     const receiver = actor.queue[0] && this.#backPressure.findBlocker(actor.queue[0]);
     if (receiver === undefined) return;
     this.#deps.freeTimerQuota(actor.name);
+    this.#deps.onBlocked(actor.name);
     this.#removeJobs(actor, ({ cause }) => (cause.type === 'message' ? HELD : null));
     this.#backPressure.holdMessage(actor.name, receiver);
   }
@@ -586,6 +590,6 @@ function findLatestStart({ request, fault }: Job, reserveMs: number): number {
 /** Estimates the size of a step's result in characters, from the sizes of its event and of the actor's row. */
 function estimateSize({ actor: { row }, cause }: Job): number {
   const event = cause.type === 'send' ? cause.event : cause.type === 'message' ? cause.message.event : '';
-  const input = 'input' in cause ? (cause.input ?? '') : '';
+  const input = (cause.type === 'message' ? cause.message.input : 'input' in cause ? cause.input : '') ?? '';
   return event.length + input.length + (row == null ? 0 : row.view.length + row.details.length);
 }

@@ -8,6 +8,7 @@ import type {
 } from '../../wire/actor-changes.ts';
 import type { StoredResult } from '../../wire/idempotency.ts';
 import type { IdempotencyKey } from '../../wire/operations.ts';
+import type { Permits } from './permits.ts';
 
 /**
  * The storage backend for durable actors. An instance is valid for one epoch: a Raft leader's term, or a worker's
@@ -34,6 +35,8 @@ export type ActorStore = {
     /** Returns the number of times that this process has taken over more partitions in this epoch. */
     adoptions(): number;
   };
+  /** Present if several processes run actors at the same time. */
+  readonly permits?: Permits;
   /**
    * Reads an actor's row, along with the stored result for `idempotencyKey`, if any. The caller ignores the row if it
    * already has a newer, uncommitted one in memory.

@@ -11,7 +11,7 @@ import { isLongerThan, MAX_SHOWN_LENGTH } from '../model/values.ts';
 import { REJECTED, RESOLVED } from '../model/xstate.ts';
 import { isPacked } from './import.ts';
 import { type StepResult, writesOf } from './result.ts';
-import { type Cause, type Edit, eventTextOf } from './step.ts';
+import { type Cause, type Edit, eventTextOf, inputTextOf } from './step.ts';
 
 /**
  * This file builds the entries of an actor's history. Each entry is committed atomically with the step that it
@@ -39,10 +39,9 @@ export function buildHistoryStep(
   if (row == null || emitted === undefined) return undefined;
   const limit = types.get(splitName(name)[0])?.historySteps ?? null;
   if (limit === 0) return { cause: '{}', limit };
+  const input = before === null && cause.type !== 'create' ? inputTextOf(cause) : undefined;
   const earlierEvents =
-    before === null && cause.type === 'send' && cause.input !== undefined
-      ? [formatEvent(types, name, { type: 'create', input: cause.input }, null, undefined)]
-      : earlier;
+    input !== undefined ? [formatEvent(types, name, { type: 'create', input }, null, undefined)] : earlier;
   const text = jsonObject({
     time: timeMs,
     cause: toJson(cause.type === 'import' ? 'create' : cause.type),

@@ -93,8 +93,13 @@ export type Cause = { readonly traceparent?: string | undefined } & (
 /** The result of validating an external event, which an application has sent with the SQL function `actorum.send`. */
 export type Checked =
   | { readonly kind: 'invalid'; readonly reason: string }
-  /** `event` is the schema's output. `creationProblem` says why the event cannot create a missing actor. */
-  | { readonly kind: 'valid'; readonly event: string; readonly creationProblem?: string | undefined };
+  /** `event` and `input` are the schemas' outputs. `creationProblem` says why the event cannot create a missing actor. */
+  | {
+      readonly kind: 'valid';
+      readonly event: string;
+      readonly input?: string | undefined;
+      readonly creationProblem?: string | undefined;
+    };
 
 /** Internal jobs that the runtime handles itself, without running user code. */
 export type Edit =
@@ -202,7 +207,8 @@ function toChartEvent(
 ): DurableActorEvent {
   if (cause.type === 'retry')
     return { type: 'retry', hasDeadLetters: 'hasDeadLetters' in cause && cause.hasDeadLetters };
-  if (cause.type === 'send') return { type: 'send', hasInput: cause.input !== undefined };
+  if (cause.type === 'send' || cause.type === 'message')
+    return { type: cause.type, hasInput: inputTextOf(cause) !== undefined };
   if (cause.type === 'import') return { type: 'create' };
   if (cause.type !== 'recover') return { type: cause.type };
   return { type: 'recover', isOutdated: row !== null && isLaterVersion(version, row.summary.version) };
@@ -507,8 +513,15 @@ export function eventTextOf(cause: Cause | Edit): string {
   return cause.checked?.kind === 'valid' ? cause.checked.event : cause.message.event;
 }
 
+/** Returns the encoded input with which a request or a message creates a missing actor, if it has one. */
+export function inputTextOf(cause: Cause | Edit): string | undefined {
+  if (cause.type !== 'message') return 'input' in cause ? cause.input : undefined;
+  return cause.checked?.kind === 'valid' ? cause.checked.input : cause.message.input;
+}
+
 function resolveInput({ types, type, name }: LiveActor, cause: Cause): unknown {
-  if ('input' in cause && cause.input !== undefined) return types.codec.decode(cause.input);
+  const input = inputTextOf(cause);
+  if (input !== undefined) return types.codec.decode(input);
   return types.environment.defaultInput(name, type.schemas);
 }
 

@@ -33,7 +33,7 @@ type Message =
   | { readonly type: 'moved'; readonly number: number }
   /**
    * A best-effort notification. `rebalance` asks the receiver to recheck its share of the partitions, and `outbox` asks
-   * it to fetch new messages from the outbox table.
+   * it to fetch its new messages and permits.
    */
   | { readonly type: 'rebalance' | 'outbox' };
 

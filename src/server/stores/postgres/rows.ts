@@ -6,6 +6,7 @@ import {
   type ActorChange,
   type ActorRow,
   type ActorSummary,
+  measureMessage,
   type OutboxMessage,
   outcomeOfChange,
   type StoredStep,
@@ -459,9 +460,9 @@ export class RowWrites {
 
   #send(given: OutboxMessage, index: number, position: number): void {
     const { isDeadLetter, sentMs, ...message } = given;
-    const { id, to, event } = message;
+    const { id, to } = message;
     this.#sent.push(toText(id), toText(to), partitionOf(to), index, position);
-    this.#sent.push(event.length, isDeadLetter === true, JSON.stringify(message));
+    this.#sent.push(measureMessage(given), isDeadLetter === true, JSON.stringify(message));
     this.#sent.push(toText(keyOfMessage(given)?.clientId ?? ''), toText(message.from), sentMs);
   }
 }

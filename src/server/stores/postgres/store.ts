@@ -18,6 +18,7 @@ import {
 import type { IdempotencyKey } from '../../wire/operations.ts';
 import { DueTimers } from '../due-timers.ts';
 import { decodeGroup, type GroupColumns, SELECT_GROUPS } from './lookups.ts';
+import { PostgresPermits } from './permits.ts';
 import {
   type ActorColumns,
   decodeActor,
@@ -36,7 +37,7 @@ import type { Session } from './session.ts';
 export type StoreDependencies = {
   /** Called after a batch of actor writes has been committed. `ms` is the duration of the commit. */
   onCommit(changes: readonly ActorChange[], ms: number): void;
-  /** Called after a commit that added outbox messages for partitions that this worker does not own. */
+  /** Called when partitions that this worker does not own have got outbox messages or permits. */
   onSent(partitions: ReadonlySet<number>): void;
   isFull(name: string): boolean;
   /** They outlive the session, so that the next one does not repeat a statement that was too large. */
@@ -139,6 +140,7 @@ const MARGIN_BYTES = 64;
  * so each sees the results of the previous ones.
  */
 export class PostgresStore implements ActorStore {
+  readonly permits: PostgresPermits;
   readonly #session: Session;
   readonly #deps: StoreDependencies;
   readonly #partitions = new Map<number, Partition>();
@@ -177,6 +179,14 @@ export class PostgresStore implements ActorStore {
     this.#session = session;
     this.#deps = deps;
     this.#latestIndex = session.confirmedIndex;
+    this.permits = new PostgresPermits(session, {
+      epochOf: (number) => {
+        const partition = this.#partitions.get(number);
+        return partition?.isDraining === false ? partition.epoch : undefined;
+      },
+      serialize: (work) => this.#serialize(work),
+      notify: deps.onSent,
+    });
   }
 
   readonly share = {
@@ -221,8 +231,11 @@ export class PostgresStore implements ActorStore {
     this.#latestIndex = Math.max(this.#latestIndex, index);
   }
 
-  /** Starts serving newly acquired partitions. */
-  adopt(claims: readonly Claim[]): void {
+  /**
+   * Starts serving newly acquired partitions.
+   * @param hasPermits whether earlier owners may have left requests for permits in them
+   */
+  adopt(claims: readonly Claim[], hasPermits = false): void {
     const { id } = this.#session;
     for (const [number, epoch] of claims)
       this.#partitions.set(number, { number, epoch, token: id + epoch.toString(36), isDraining: false });
@@ -231,7 +244,9 @@ export class PostgresStore implements ActorStore {
     this.#serialize(async () => {
       this.#timers = new DueTimers();
     });
-    this.#session.run(() => this.#findUnfinished(claims.map(([one]) => one)));
+    const numbers = claims.map(([one]) => one);
+    this.permits.beginScan(hasPermits ? numbers : []);
+    this.#session.run(() => this.#findUnfinished(numbers));
     this.fetchMessages();
   }
 
@@ -428,6 +443,7 @@ export class PostgresStore implements ActorStore {
       rows.map(({ name }) => fromText(name)),
       [],
     );
+    this.permits.endScan();
   }
 
   #isNew({ clientId, number }: IdempotencyKey, name: string, { keys }: Entry): boolean {
@@ -520,6 +536,7 @@ export class PostgresStore implements ActorStore {
   async #flush(batch: Batch): Promise<void> {
     const { changes, callbacks, firstIndex, bytes } = batch;
     batch.bytes = Number.POSITIVE_INFINITY;
+    if (this.permits.hasUnstored) await this.permits.store();
     const claims = [...batch.partitions].map(({ number, epoch }) => [number, epoch] as const);
     // Actor counts in the `summaries` table are sharded to avoid lock contention. As the shard number, use one of this
     // session's partition numbers, so that no other session writes to the same rows.

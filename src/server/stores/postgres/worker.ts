@@ -89,7 +89,7 @@ export type WorkerEvent =
    */
   | { readonly type: 'abandoned'; readonly inDoubt: ReadonlySet<string> }
   | { readonly type: 'committed'; readonly changes: readonly ActorChange[] }
-  /** This worker has committed outbox messages addressed to `partitions`, which it does not own. */
+  /** This worker has stored outbox messages or permits for `partitions`, which it does not own. */
   | { readonly type: 'sent'; readonly partitions: ReadonlySet<number> };
 
 /**
@@ -160,6 +160,8 @@ export class Worker {
   #fullMailboxes: ReadonlySet<string> = new Set();
   #outage: { readonly sinceMs: number; isLogged: boolean } | null = null;
   #hasLoggedObstacle = false;
+  /** Whether the partitions had requests for permits when this worker last acquired some. */
+  #hasAcquiredPermits = false;
   #isAwake = false;
   #isLeaving = false;
   /** The number of partitions that this worker should have, as of its latest renewal. */
@@ -253,8 +255,10 @@ export class Worker {
     this.#tell({ type: 'tick' });
   }
 
+  /** Looks for the messages and permits that other workers have stored for this one. */
   fetchMessages(): void {
     this.#ownership?.store.fetchMessages();
+    this.#ownership?.store.permits.poll();
   }
 
   /** Shuts the worker down. It releases each partition once its promises have finished and its steps are committed. */
@@ -348,7 +352,7 @@ export class Worker {
     else if (effect.type === 'acquire') ownership.session.run(() => this.#acquire(ownership, effect.share));
     else if (effect.type === 'release') ownership.session.run(() => this.#release(ownership, effect));
     else if (effect.claims.length > 0) {
-      ownership.store.adopt(effect.claims);
+      ownership.store.adopt(effect.claims, this.#hasAcquiredPermits);
       ownership.owner.adopt();
       this.events.next({ type: 'adopted' });
     }
@@ -543,8 +547,9 @@ export class Worker {
       this.#announcedMs = monotonicMs();
       this.events.next({ type: 'rebalance' });
     }
-    // Poll the outbox on every lease renewal, in case a notification from the sending worker was lost.
+    // Poll on every lease renewal, in case a notification from another worker was lost.
     store.fetchMessages();
+    store.permits.poll();
     this.#wake();
     const staying = sessions.filter(({ isLeaving }) => !isLeaving);
     const sharing = staying.length > 0 ? staying : sessions;
@@ -565,12 +570,17 @@ export class Worker {
   async #acquire({ session, store }: Ownership, share: number): Promise<void> {
     const { database, log } = this.#options;
     const result = await session.retry(() =>
-      database.call<{ index: number; claims: Claim[] } | null>('acquire', session.id, share),
+      database.call<{ index: number; hasPermits: boolean; claims: Claim[] } | null>(
+        'acquire',
+        session.id,
+        share,
+      ),
     );
     if (result === null) return session.refused();
     if (result.claims.length !== this.partitions)
       log.info(`this worker owns ${result.claims.length} of ${PARTITIONS} partitions`);
     store.skipTo(result.index);
+    this.#hasAcquiredPermits = result.hasPermits;
     this.#tell({ type: 'acquired', claims: result.claims });
   }
 

@@ -79,6 +79,15 @@ describe.skipIf(!hasPostgres)('a schema of an earlier release', () => {
     }
   });
 
+  it('keeps a view that calls send without an input', async () => {
+    const { sql, prepare } = await load(24);
+    await sql(`create view mine as select send('t', 'x', '{"type": "ADD"}')`);
+    await prepare();
+    expect(await sql(`select *, send('t', 'x', '{"type": "ADD"}', 'key') as again from mine`)).toEqual([
+      { send: expect.any(String), again: expect.any(String) },
+    ]);
+  });
+
   it.each(['kill', 'full disk'] as const)('is unchanged after a %s at any statement', async (fault) => {
     const { store, sql, readAll } = await load(18);
     const before = await readAll();

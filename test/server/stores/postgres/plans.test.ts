@@ -21,6 +21,7 @@ const CALLS = [
   "check_streams('{5}', '{1}', '{0}')",
   "next_steps('{5}', '{0}')",
   "write(1, null, '9', null, null, null, null, null, '9', E'8\\x01,refused', E'3\\x01,deadLetters', '9', null, null)",
+  "grant_permits('own', '{1,2}')",
   "delete_bases('5', 9)",
   "intact_text('6', 'view', 6, '')",
   "describe_text('6', 'view', 6, '')",
@@ -33,6 +34,7 @@ const fill = (first: number, last: number) =>
     "steps select i, 0, 0, name, '', '', ''",
     "long_texts select i, 1, name, 'view', ''",
     'index_entries select name',
+    'permits select i, i, 1, 0, 2, i % 4, false, name, i % 4, null',
     "requests select 1, 1, 1, now() - interval '1 s', name, null, '', name",
     "outbox select i, i, 1, 0, 1, i % 4, false, name, i % 4, repeat('x', 400), -i, ''",
   ]
@@ -51,7 +53,9 @@ it.skipIf(!hasPostgres).each([0, 3])(
     onTestFinished(() => client.end());
     await client.query(`create schema ${storeSchema}; set search_path = ${storeSchema};
     ${[...MIGRATIONS, FUNCTIONS].join('').replaceAll('$schema', storeSchema)}; insert into store values (true, 1, '', ''); ${fill(-rows, -1)}`);
-    await client.query('vacuum analyze actor_rows, long_texts, steps, index_entries, requests, outbox');
+    await client.query(
+      'vacuum analyze actor_rows, long_texts, steps, index_entries, requests, outbox, permits',
+    );
     // Autovacuum cannot see the rows of an open transaction.
     await client.query('begin');
     for (const call of CALLS) await client.query(`select * from ${call}`);

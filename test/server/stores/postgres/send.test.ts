@@ -24,7 +24,17 @@ const config = {
 const validate = async ({ n }: { n: unknown }) =>
   typeof n === 'number' ? { value: { n: 2 * n } } : { issues: [{ path: ['n'], message: 'it is no number' }] };
 const schemas = { events: { NOTE: { '~standard': { version: 1, vendor: 'test', validate } } } };
+const cart = setup({ schemas: { ...schemas, input: schemas.events.NOTE } } as never).createMachine({
+  ...config,
+  meta: { creation: 'explicit' },
+  context: ({ input }: { input: { n: number } }) => ({ seen: [input.n] }),
+} as never) as unknown as AnyStateMachine;
 const ACTORS = {
+  cart,
+  plain: createMachine({
+    ...config,
+    context: ({ input }: { input: unknown }) => ({ seen: [input] }),
+  } as never),
   'a/b': createMachine(config as never),
   explicit: createMachine({ ...config, meta: { creation: 'explicit' } } as never),
   wizard: createMachine({ initial: 'first', states: { first: {}, last: { id: 'last', route: {} } } }),
@@ -58,6 +68,27 @@ async function start(count: number) {
 }
 
 describe.skipIf(!hasPostgres)('send', () => {
+  it('creates a missing actor from a valid input, once the cluster has switched', async () => {
+    const { query, sql, expectSeen, client } = await start(1);
+    const send = (type: string, id: string, n: number, input: unknown) =>
+      query('select $schema.send($1, $2, $3, input => $4)', [
+        type,
+        id,
+        { type: 'NOTE', n },
+        JSON.stringify(input),
+      ]);
+    await send('cart', 'x', 1, { n: 'ten' });
+    await send('cart', 'x', 2, { n: 10 });
+    await send('cart', 'x', 3, { n: 11 });
+    await send('plain', 'x', 1, null);
+    await expectSeen('x', [20, 4, 6], 'cart');
+    await expectSeen('x', [null, 1], 'plain');
+    expect(await client.actor('cart', 'x').getSnapshot()).toMatchObject({ deadLetterCount: 1 });
+    await expect(send('cart', 'y', 1, 'x'.repeat(2 ** 20))).rejects.toMatchObject({ code: '22023' });
+    const early = `update $schema.store set version = 24; select $schema.send('cart', 'y', '{"type": "NOTE"}', input => '1')`;
+    await expect(sql(early)).rejects.toMatchObject({ code: '55000' });
+  });
+
   it('delivers an event before a later timer, although no worker has seen the event yet', async () => {
     const { send, query, client, expectSeen } = await start(1);
     await client.actor('a/b', 'model').create();

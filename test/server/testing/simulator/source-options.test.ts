@@ -99,6 +99,51 @@ class WatchedScenario extends Scenario {
   }
 }
 
+/** Notes when each started invocation was created. All belong to one key. */
+class OrderedScenario extends Scenario {
+  readonly createdMs: number[] = [];
+
+  override typesOf(...given: Parameters<Scenario['typesOf']>) {
+    const types = super.typesOf(...given);
+    const { startWork } = types.environment;
+    types.environment.startWork = (attempt) => {
+      this.createdMs.push(attempt.child.invocation!.sinceMs);
+      return startWork(attempt);
+    };
+    return types;
+  }
+}
+
+it('a key starts its oldest invocation first, through kills and changes of leader', () => {
+  const sources = { call: { concurrency: 1, concurrencyKey: () => 'all' } };
+  const machine = setup({ actors: { call: fromPromise(async () => {}) } }).createMachine({
+    id: 'job',
+    meta: { sources } satisfies DurableMeta,
+    initial: 'idle',
+    states: { idle: { on: { GO: 'busy' } }, busy: { invoke: { src: 'call', onDone: 'idle' } } },
+  });
+  const options = {
+    nodes: '3',
+    'time-limit': '6',
+    rate: '40',
+    'key-count': '6',
+    concurrency: '10',
+    'max-delay-ms': '10',
+    nemesis: 'kill:leader@0.3,transfer@0.5',
+  };
+  for (let seed = 1; seed <= 2 * MORE; seed += 1) {
+    const scenario = new OrderedScenario({
+      actors: { job: { machine } },
+      events: { job: [{ type: 'GO' }] },
+      results: { call: [{ output: null }] },
+    });
+    expect(simulateActors(scenario, seed, options).failure, `seed ${seed}`).toBeNull();
+    const { createdMs } = scenario;
+    expect(createdMs.length).toBeGreaterThan(6);
+    expect(createdMs, `seed ${seed}`).toEqual(createdMs.toSorted((a, b) => a - b));
+  }
+});
+
 it('named delays, concurrency keys and creation by an event survive kills and changes of leader', () => {
   const tenants = ['ann', 'ben'];
   const options = {

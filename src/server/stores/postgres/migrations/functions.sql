@@ -176,13 +176,107 @@ begin
   return json_build_object('nowMs', now_ms(), 'changed', json_build_object('digest', digest, 'topology', present));
 end $$;
 
-create or replace function acquire(own text, share int) returns json language plpgsql $settings as $$ begin
-  update sessions set last_index = last_index where session = own and ended_at is null;
+-- Serializes all changes of permits, until the transaction ends.
+create or replace function lock_permits() returns void language plpgsql $settings as $$ begin
+  perform pg_advisory_xact_lock('permits'::regclass::oid::bigint);
+end $$;
+
+-- Grants the free permits of some queues to their oldest requests. Returns the partitions of other sessions that got one.
+create or replace function grant_permits(own text, queues text[]) returns smallint[] language plpgsql $settings as $$
+declare
+  own_queue text;
+  free int;
+  granted record;
+  others smallint[] := '{}';
+begin
+  for own_queue in select distinct unnest(queues) loop
+    select concurrency into free from permits where queue = own_queue and not is_granted order by rank, place limit 1;
+    continue when not found;
+    free := free - (select count(*) from permits where queue = own_queue and is_granted);
+    continue when free <= 0;
+    for granted in update permits set is_granted = true where id = any(array(
+      select id from permits where queue = own_queue and not is_granted order by rank, place limit free))
+      returning partition, session
+    loop
+      if granted.session <> own and granted.partition <> all(others) then others := others || granted.partition; end if;
+    end loop;
+  end loop;
+  return others;
+end $$;
+
+-- Stores a session's requests for permits, deletes those that it has released, and returns its new grants. A request
+-- that is stored again loses its grant. Up to most_purged rows that the session has not claimed in the partitions
+-- purged are deleted. Returns null if the session has ended. A retry has the same number, and changes nothing.
+create or replace function sync_permits(
+  own text, number bigint, requested json, released json, purged smallint[], most_purged int
+) returns json language plpgsql $settings as $$
+declare
+  latest bigint;
+  queues text[];
+  stale text[] := '{}';
+  others smallint[] := '{}';
+begin
+  -- If the server loses this commit, it also ends all sessions, and their successors request the permits again.
+  perform set_config('synchronous_commit', 'off', true);
+  perform lock_permits();
+  select permit_calls into latest from sessions
+    where session = own and ended_at is null and granted_by = pg_postmaster_start_time() for no key update;
+  if not found or latest > number then return null; end if;
+  if latest < number then
+    update sessions set permit_calls = number where session = own;
+    with stored as (
+      insert into permits (id, queue, rank, place, concurrency, partition, epoch, session)
+      select r.id, r.queue, r.rank, r.place, r.concurrency, r.partition,
+        case when r.is_claim then r.epoch else 0 end, case when r.is_claim then own end
+      from json_to_recordset(requested)
+        r (id text, queue text, rank float8, place bigint, concurrency int, partition smallint, epoch bigint, is_claim boolean)
+      where exists(select from partitions p where p.partition = r.partition and p.epoch = r.epoch and p.session = own offset 0)
+      on conflict (id) do update set queue = excluded.queue, rank = excluded.rank, concurrency = excluded.concurrency,
+        epoch = excluded.epoch, session = excluded.session, is_granted = false, reported_by = 0
+      returning queue)
+    -- This statement still sees the old rows. A deploy can move a request to another queue, which frees a permit there.
+    select array(select queue from stored union select o.queue from json_to_recordset(requested) r (id text),
+      lateral (select queue from permits where id = r.id offset 0) o) into queues;
+    stale := array(
+      select s.id from unnest(purged) g (partition),
+        lateral (select epoch from partitions p where p.partition = g.partition and p.session = own offset 0) p,
+        lateral (select id from permits s where s.partition = g.partition and s.epoch < p.epoch limit most_purged) s
+      limit most_purged);
+    with deleted as (
+      delete from permits where id = any(stale || array(
+        select r.id from json_to_recordset(released) r (id text, partition smallint)
+        where exists(select from partitions p where p.partition = r.partition and p.session = own offset 0)))
+      returning queue)
+    select queues || array(select queue from deleted) into queues;
+    others := grant_permits(own, queues);
+    update permits set reported_by = number where is_granted and session = own and reported_by = 0;
+  end if;
+  return json_build_object('others', others, 'isPurged', latest < number and cardinality(stale) < most_purged,
+    'granted', array(select id from permits where is_granted and session = own and reported_by = number order by rank, place));
+end $$;
+
+create or replace function acquire(own text, share int) returns json language plpgsql $settings as $$
+declare
+  own_format int;
+  has_permits boolean;
+  queues text[];
+begin
+  update sessions set last_index = last_index where session = own and ended_at is null returning newest_format into own_format;
   if not found then return null; end if;
   update partitions set session = own, epoch = epoch + 1 where partition = any(array(
     select partition from partitions where session is null order by partition
     limit greatest(0, share - (select count(*) from partitions where session = own)) for update skip locked));
-  return json_build_object('index', highest_index(), 'claims', (
+  has_permits := exists(select from partitions p,
+    lateral (select from permits where partition = p.partition limit 1) one where p.session = own);
+  -- A worker of format 24 counts for itself. It would never release the permits of its partitions.
+  if has_permits and own_format < 25 then
+    perform lock_permits();
+    with deleted as (
+      delete from permits where partition = any(array(select partition from partitions where session = own)) returning queue)
+    select array(select queue from deleted) into queues;
+    perform grant_permits(own, queues);
+  end if;
+  return json_build_object('index', highest_index(), 'hasPermits', has_permits, 'claims', (
     select coalesce(json_agg(json_build_array(partition, epoch) order by partition), '[]') from partitions where session = own));
 end $$;
 
@@ -786,21 +880,30 @@ create or replace function may_send() returns boolean language plpgsql stable se
       and pg_has_role(coalesce(nullif(current_setting('role'), 'none'), session_user), a.grantee, 'usage'));
 end $$;
 
+-- Up to format 24, send had no input. There must be only one function of that name, because grants name no signature.
+do $$ begin
+  if to_regprocedure('send(text, text, jsonb, text)') is not null then
+    alter function send(text, text, jsonb, text) rename to send_without_input;
+  end if;
+end $$;
+
 -- Adds an event to the outbox, inside the caller's transaction, and returns the id of the message. It locks no row, so
 -- it never blocks or waits for a worker. The worker that owns the receiver validates and deduplicates the event later.
-create or replace function send(type text, id text, event jsonb, idempotency_key text default null) returns text
+create or replace function send(type text, id text, event jsonb, idempotency_key text default null, input jsonb default null) returns text
 language plpgsql security definer set search_path = $schema, pg_temp as $$
 declare
   name constant text := replace(replace(type, '%', '%25'), '/', '%2F') || '/' || id;
   message_id constant text := gen_random_uuid();
   receiver constant text := replace(name, E'\x01', E'\x01' || '1');
   body constant text := event;
+  input_text constant text := input;
   problem constant text := case
     when coalesce(octet_length(type), 0) not between 1 and 511 then 'type must have 1 to 511 bytes'
     when coalesce(octet_length(id), 0) not between 1 and 1024 then 'id must have 1 to 1024 bytes'
     when id in ('.', '..') then 'clients remove this id from addresses; choose another one'
     when length(idempotency_key) not between 1 and 255 then 'idempotency_key must be null, or have 1 to 255 characters'
     when length(body) > 1048576 then format('event has %s characters; at most 1048576 are allowed', length(body))
+    when length(input_text) > 1048576 then format('input has %s characters; at most 1048576 are allowed', length(input_text))
     when jsonb_typeof(event) = 'string' then 'event is a JSON string; pass the object itself if your driver encodes jsonb'
     when jsonb_typeof(event -> 'type') is distinct from 'string' or event ->> 'type' = ''
       then 'event must be an object with a type, such as {"type": "PAID"}'
@@ -812,13 +915,35 @@ begin
     raise 'cannot send to % %: %', quote_nullable(left(type, 60)), quote_nullable(left(id, 60)), problem
       using errcode = 'invalid_parameter_value';
   end if;
+  if input is not null and (select version from store) < 25 then
+    raise 'cannot send an input until the cluster writes format 25; upgrade all workers, and wait for a minute'
+      using errcode = 'object_not_in_prerequisite_state';
+  end if;
   -- Read the outbox only until a worker has joined this server. The read makes serializable callers conflict.
   insert into outbox (position, index, place, id, receiver, partition, characters, client_id, sender, message) values (
     case when (select server from store) = present_server() then nextval('outbox_position') else realign_position() end,
-    0, 0, message_id, receiver, partition_of(name), length(body), receiver || E'\n' || escape_key(idempotency_key),
+    0, 0, message_id, receiver, partition_of(name), length(body) + coalesce(length(input_text), 0),
+    receiver || E'\n' || escape_key(idempotency_key),
     'sql/' || txid_current(),
-    json_strip_nulls(json_build_object('id', message_id, 'from', 'sql/' || session_user, 'to', name, 'event', body,
+    json_strip_nulls(json_build_object('id', message_id, 'from', 'sql/' || session_user, 'to', name, 'event', body, 'input', input_text,
       'sentMs', floor(extract(epoch from clock_timestamp()) * 1000)::bigint, 'isExternal', true, 'idempotencyKey', idempotency_key)));
   return message_id;
 end $$;
 revoke execute on function send from public;
+
+-- The grants of the function without an input move to its successor. It stays if a user's view or function refers to it.
+do $$
+declare
+  old constant regprocedure := to_regprocedure('send_without_input(text, text, jsonb, text)');
+  given record;
+begin
+  if old is null then return; end if;
+  for given in select a.* from pg_proc p, aclexplode(p.proacl) a where p.oid = old and a.grantee not in (0, p.proowner) loop
+    execute format('grant execute on function send to %s %s', given.grantee::regrole,
+      case when given.is_grantable then 'with grant option' end);
+  end loop;
+  begin
+    drop function send_without_input;
+  exception when dependent_objects_still_exist then alter function send_without_input rename to send_24;
+  end;
+end $$;

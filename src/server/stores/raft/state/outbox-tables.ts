@@ -8,7 +8,13 @@ import {
 } from '../../../../core/replica/raft/index.ts';
 import type { Sliced } from '../../../../core/util/sliced.ts';
 import { toSortable } from '../../../util/sortable.ts';
-import type { ActorChange, MailboxCounts, MessageQuery, OutboxMessage } from '../../../wire/actor-changes.ts';
+import {
+  type ActorChange,
+  type MailboxCounts,
+  type MessageQuery,
+  measureMessage,
+  type OutboxMessage,
+} from '../../../wire/actor-changes.ts';
 import type { BackupRecord } from '../../../wire/backup.ts';
 import { keyOfMessage } from '../../../wire/idempotency.ts';
 import { timeField } from '../../../wire/stored-actors.ts';
@@ -142,16 +148,13 @@ export class OutboxTables {
     if (key !== null) this.#items.set(keyPrefixOf(key.clientId) + message.id, entry);
   }
 
-  #updateMailbox(
-    { to, event, isDeadLetter }: OutboxMessage,
-    difference: 1 | -1,
-    updateDates: (dates: Dates) => Dates,
-  ): void {
+  #updateMailbox(message: OutboxMessage, difference: 1 | -1, updateDates: (dates: Dates) => Dates): void {
+    const { to, isDeadLetter } = message;
     const mailbox = { ...readMailbox(this.#items, to) };
     if (isDeadLetter) mailbox.deadLetters += difference;
     else {
       mailbox.waiting += difference;
-      mailbox.characters += difference * event.length;
+      mailbox.characters += difference * measureMessage(message);
       mailbox.dates = updateDates(mailbox.dates);
     }
     this.#putMailbox(mailbox);
@@ -202,7 +205,7 @@ export class OutboxView {
       const [revision, [, message]] = this.#items.get<MessageItem>(OUTBOX_PREFIX + id)!;
       const [, sentMs = message.sentMs] = reversals.find(([later]) => later > revision) ?? [];
       messages.push(sentMs < message.sentMs ? { ...message, sentMs } : message);
-      totalCharacters += message.event.length;
+      totalCharacters += measureMessage(message);
     }
     return messages;
   }

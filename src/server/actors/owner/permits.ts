@@ -1,0 +1,35 @@
+/** Asks for one of the `concurrency` permits of a source, or of one of its concurrency keys. */
+export type PermitRequest = {
+  /** The actor, as `type/id`, and the key of its invocation. */
+  readonly name: string;
+  readonly key: string;
+  readonly source: string;
+  readonly concurrencyKey: string | undefined;
+  readonly concurrency: number;
+  /** The request with the lowest rank is granted first. */
+  readonly rank: number;
+};
+
+export type PermitListener = {
+  /** Whether actors that the owner has taken over may have invocations that it has not requested permits for yet. */
+  isRecovering(): boolean;
+  onGranted(name: string, key: string): void;
+};
+
+/**
+ * Counting semaphores that all owners of a cluster share. An invocation of a source with a `concurrency` needs a permit
+ * before it competes for the slots of its own process. A request keeps its place when its actor changes owners, until
+ * the next owner has recovered the actor.
+ */
+export type Permits = {
+  listen(listener: PermitListener): void;
+  /**
+   * Joins the queue, unless the invocation is in it already. The request is stored before any later commit.
+   * @returns whether the invocation has its permit. Otherwise `onGranted` is called later
+   */
+  request(request: PermitRequest): boolean;
+  /** Returns the invocation's permit, or withdraws its request. Does nothing if it has neither. */
+  release(name: string, key: string): void;
+  /** Must be called when `isRecovering` has become false. */
+  onRecovered(): void;
+};

@@ -1,0 +1,212 @@
+import { createHash } from 'node:crypto';
+import type { PermitListener, PermitRequest, Permits } from '../../actors/owner/permits.ts';
+import { partitionOf } from './rows.ts';
+import type { Session } from './session.ts';
+
+type PermitsDependencies = {
+  /** Returns the epoch of a partition, or undefined unless this session owns it and keeps it. */
+  epochOf(partition: number): number | undefined;
+  /** Runs `work` between two commits of the session. */
+  serialize(work: () => Promise<void>): void;
+  /** Called when invocations in these partitions of other workers have got a permit. */
+  notify(partitions: ReadonlySet<number>): void;
+};
+
+type Entry = PermitRequest & {
+  readonly id: string;
+  readonly partition: number;
+  readonly epoch: number;
+  readonly place: number;
+};
+
+/** The result of the SQL function `sync_permits`. */
+type Synced = {
+  readonly granted: readonly string[];
+  readonly others: readonly number[];
+  readonly isPurged: boolean;
+};
+
+/** The most rows that one statement stores, releases or purges. */
+const MAX_ROWS = 1000;
+/** The largest `int` of PostgreSQL. */
+const MAX_CONCURRENCY = 2 ** 31 - 1;
+
+/**
+ * One session's view of the table `permits`. Only the owner of a partition writes its rows, but any worker grants them.
+ *
+ * Rows outlive their session, so a key keeps its order through a failover. While a new owner recovers its actors, its
+ * requests only hold their places. It then claims them, and purges the rows that no invocation has asked for.
+ */
+export class PostgresPermits implements Permits {
+  readonly #session: Session;
+  readonly #deps: PermitsDependencies;
+  #listener: PermitListener | undefined;
+  /** All requests, by id. Each is in at most one of the next three sets, and in none once it is granted. */
+  readonly #entries = new Map<string, Entry>();
+  readonly #unstored = new Set<Entry>();
+  readonly #unclaimed = new Set<Entry>();
+  readonly #waiting = new Set<Entry>();
+  /** The requests whose rows are still to be deleted, by id. */
+  readonly #released = new Map<string, Entry>();
+  /** The partitions that may have rows of earlier owners. */
+  #unpurged: readonly number[] = [];
+  /** The number of adoptions whose unfinished actors the owner does not know yet. */
+  #openScans = 0;
+  #calls = 0;
+  #places = 0;
+  #isSyncDue = false;
+
+  constructor(session: Session, deps: PermitsDependencies) {
+    this.#session = session;
+    this.#deps = deps;
+  }
+
+  listen(listener: PermitListener): void {
+    this.#listener = listener;
+  }
+
+  request(request: PermitRequest): boolean {
+    const id = digest(request.name, request.key);
+    const known = this.#entries.get(id);
+    if (known !== undefined) return !this.#sets.some((set) => set.has(known));
+    const partition = partitionOf(request.name);
+    const epoch = this.#deps.epochOf(partition);
+    if (epoch === undefined) return false;
+    const entry = { ...request, id, partition, epoch, place: ++this.#places };
+    this.#entries.set(id, entry);
+    this.#unstored.add(entry);
+    this.#released.delete(id);
+    this.#syncSoon();
+    return false;
+  }
+
+  release(name: string, key: string): void {
+    const entry = this.#entries.get(digest(name, key));
+    if (entry === undefined) return;
+    this.#forget(entry);
+    // The row of an actor that is moving keeps its place for the next owner.
+    if (this.#deps.epochOf(entry.partition) === undefined) return;
+    this.#released.set(entry.id, entry);
+    this.#syncSoon();
+  }
+
+  onRecovered(): void {
+    if (this.#hasWork) this.#syncSoon();
+  }
+
+  /** @param unpurged the adopted partitions if they have rows, and otherwise none */
+  beginScan(unpurged: readonly number[]): void {
+    this.#openScans += 1;
+    this.#unpurged = [...this.#unpurged, ...unpurged];
+  }
+
+  /** Called when the owner has got the names of the actors that it must recover after one `beginScan`. */
+  endScan(): void {
+    this.#openScans -= 1;
+    this.onRecovered();
+  }
+
+  /** Looks for permits that other workers have granted, if a request waits. */
+  poll(): void {
+    if (this.#waiting.size > 0) this.#syncSoon();
+  }
+
+  get hasUnstored(): boolean {
+    return this.#unstored.size > 0;
+  }
+
+  /** Stores the present requests. Must be called within `serialize`. */
+  async store(): Promise<void> {
+    for (let left = this.#unstored.size; left > 0 && this.hasUnstored; left -= MAX_ROWS) await this.#sync();
+  }
+
+  get #sets(): readonly Set<Entry>[] {
+    return [this.#unstored, this.#unclaimed, this.#waiting];
+  }
+
+  get #isRecovering(): boolean {
+    return this.#openScans > 0 || this.#listener?.isRecovering() === true;
+  }
+
+  get #hasWork(): boolean {
+    if (this.#unstored.size + this.#released.size > 0) return true;
+    return !this.#isRecovering && this.#unclaimed.size + this.#unpurged.length > 0;
+  }
+
+  #forget(entry: Entry): void {
+    this.#entries.delete(entry.id);
+    for (const set of this.#sets) set.delete(entry);
+  }
+
+  #syncSoon(): void {
+    if (this.#isSyncDue) return;
+    this.#isSyncDue = true;
+    this.#deps.serialize(async () => {
+      if (this.#isSyncDue) await this.#sync();
+    });
+  }
+
+  async #sync(): Promise<void> {
+    this.#isSyncDue = false;
+    // No request is claimed while an older one may be missing in the table.
+    const mayClaim = !this.#isRecovering && this.#unstored.size <= MAX_ROWS;
+    const entries = takeFirst(this.#unstored);
+    if (mayClaim) entries.push(...takeFirst(this.#unclaimed));
+    for (const entry of entries) (mayClaim ? this.#waiting : this.#unclaimed).add(entry);
+    const released = takeFirst(this.#released);
+    const unpurged = this.#unpurged;
+    const purged = mayClaim && this.#unclaimed.size === 0 ? unpurged : [];
+    const values = [
+      this.#session.id,
+      ++this.#calls,
+      JSON.stringify(entries.map((entry) => encodeRequest(entry, mayClaim))),
+      JSON.stringify(released.map(({ id, partition }) => ({ id, partition }))),
+      purged.filter((partition) => this.#deps.epochOf(partition) !== undefined),
+      MAX_ROWS,
+    ];
+    const { database } = this.#session;
+    const synced = await this.#session.retry((patience) =>
+      database.callPatiently<Synced | null>(patience, 'sync_permits', values),
+    );
+    if (synced === null) return this.#session.refused();
+    if (synced.isPurged && purged === this.#unpurged) this.#unpurged = [];
+    if (synced.others.length > 0) this.#deps.notify(new Set(synced.others));
+    for (const id of synced.granted) {
+      // A request that was made again in the meantime is not waiting yet, and this grant is not its own.
+      const entry = this.#entries.get(id);
+      if (entry !== undefined && this.#waiting.delete(entry))
+        this.#listener?.onGranted(entry.name, entry.key);
+    }
+    if (this.#hasWork) this.#syncSoon();
+  }
+}
+
+function encodeRequest(entry: Entry, isClaim: boolean): object {
+  const { id, source, concurrencyKey, rank, place, partition, epoch } = entry;
+  const concurrency = Math.min(entry.concurrency, MAX_CONCURRENCY);
+  return {
+    id,
+    queue: digest(source, concurrencyKey),
+    rank,
+    place,
+    concurrency,
+    partition,
+    epoch,
+    is_claim: isClaim,
+  };
+}
+
+/** Names and keys can be too long for an index. */
+function digest(...parts: readonly (string | undefined)[]): string {
+  return createHash('sha256').update(JSON.stringify(parts)).digest('base64').slice(0, 24);
+}
+
+/** Removes and returns the first `MAX_ROWS` items. */
+function takeFirst<Key>(items: { entries(): Iterable<[Key, Entry]>; delete(key: Key): boolean }): Entry[] {
+  const taken: Entry[] = [];
+  for (const [key, value] of items.entries()) {
+    items.delete(key);
+    if (taken.push(value) === MAX_ROWS) break;
+  }
+  return taken;
+}

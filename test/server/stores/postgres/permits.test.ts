@@ -1,0 +1,80 @@
+import { describe, expect, it } from 'vitest';
+import { fromPromise, setup } from 'xstate';
+import { hasPostgres } from '../../../support/postgres.ts';
+import { PATIENT, range, workers } from './workers.ts';
+
+/** The `concurrency` of a source, with several workers. */
+
+type Job = { readonly tenant: string; readonly n: number };
+
+async function start(count: number, options: object) {
+  const started: Job[] = [];
+  const running = new Set<Job>();
+  const seen = { most: 0, ended: 0, isOpen: false };
+  const run = fromPromise<void, Job>(async ({ input, signal }) => {
+    const job = { ...input };
+    started.push(job);
+    running.add(job);
+    signal.addEventListener('abort', () => running.delete(job));
+    seen.most = Math.max(seen.most, [...running].filter(({ tenant }) => tenant === job.tenant).length);
+    do await new Promise((done) => setTimeout(done, 5));
+    while (!seen.isOpen && !signal.aborted);
+    if (running.delete(job)) seen.ended += 1;
+  });
+  const job = setup({ types: { context: {} as Job, input: {} as Job }, actors: { run } }).createMachine({
+    meta: { sources: { run: options } },
+    context: ({ input }) => input,
+    initial: 'running',
+    states: {
+      running: { invoke: { src: 'run', input: ({ context }) => context, onDone: 'done' } },
+      done: {},
+    },
+  });
+  const cluster = await workers(count, { job }, { logLevel: 'silent' });
+  const create = (tenant: string, n: number) =>
+    cluster.client.actor('job', `${tenant}-${n}`).create({ input: { tenant, n } });
+  const orderOf = (tenant: string) => started.filter((one) => one.tenant === tenant).map(({ n }) => n);
+  const finish = async (jobs: number) => {
+    seen.isOpen = true;
+    await expect.poll(() => seen.ended, PATIENT).toBe(jobs);
+    await expect.poll(() => cluster.sql('select from $schema.permits'), PATIENT).toEqual([]);
+  };
+  return { ...cluster, create, orderOf, finish, seen, running };
+}
+
+describe.skipIf(!hasPostgres)('a limit on concurrency', () => {
+  it('counts for all workers, and keeps the order of each key through their restarts', async () => {
+    const options = { concurrency: 1, concurrencyKey: ({ tenant }: Job) => tenant };
+    const { create, orderOf, finish, seen, running, restart, client } = await start(2, options);
+    const tenants = ['ann', 'ben'];
+    for (const n of range(12)) for (const tenant of tenants) await create(tenant, n);
+    await expect.poll(() => running.size, PATIENT).toBe(2);
+    await restart();
+    // A deleted actor gives up its place.
+    await client.actor('job', 'ann-11').delete();
+    await finish(23);
+    expect(seen.most).toBe(1);
+    expect(tenants.map((tenant) => orderOf(tenant).filter((n, at, all) => n !== all[at - 1]))).toEqual([
+      range(11),
+      range(12),
+    ]);
+  });
+
+  it('is reached and not exceeded without keys', async () => {
+    const { create, finish, seen, running } = await start(2, { concurrency: 3 });
+    await Promise.all(range(16).map((n) => create('ann', n)));
+    await expect.poll(() => running.size, PATIENT).toBe(3);
+    await finish(16);
+    expect(seen.most).toBe(3);
+  });
+
+  it('costs a source without one no statement', async () => {
+    const { create, finish, restart, sql } = await start(1, { concurrencyKey: ({ tenant }: Job) => tenant });
+    await Promise.all(range(8).map((n) => create('ann', n)));
+    await restart();
+    await finish(8);
+    expect(await sql('select distinct permit_calls::int from $schema.sessions')).toEqual([
+      { permit_calls: 0 },
+    ]);
+  });
+});
