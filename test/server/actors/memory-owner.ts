@@ -8,6 +8,7 @@ import { ActorTypes } from '../../../src/server/actors/model/actor-types.ts';
 import { splitName } from '../../../src/server/actors/model/record.ts';
 import { toRichJson } from '../../../src/server/actors/model/tagged-json.ts';
 import { Owner } from '../../../src/server/actors/owner/owner.ts';
+import type { Permits } from '../../../src/server/actors/owner/permits.ts';
 import type { OwnerDependencies } from '../../../src/server/actors/owner/ports.ts';
 import type { ActorStore, Loaded } from '../../../src/server/actors/owner/store.ts';
 import { show } from '../../../src/server/actors/step/step.ts';
@@ -53,6 +54,8 @@ export class MemoryOwner {
   hasExecutorProcess = false;
   /** How long the store takes to load an actor. */
   loadMs = 1;
+  /** The permits that later owners share with those of other stores. */
+  permits: Permits | undefined;
   types!: ActorTypes;
   executor!: Executor;
   #owner: Owner | null = null;
@@ -267,6 +270,7 @@ export class MemoryOwner {
       }
     };
     return {
+      ...(this.permits && { permits: this.permits }),
       epochOf: () => `e${epoch}`,
       load: (name, idempotencyKey, done) => {
         const [index = 0, row = null] = this.rows.get(name) ?? [];
