@@ -1187,6 +1187,22 @@ export const MUTANTS: readonly Mutant[] = [
     test: 'test/server/testing/simulator/source-options.test.ts',
     title: '',
   },
+  {
+    name: 'a new owner starts the first invocation that it loads',
+    file: 'src/server/actors/owner/invocations.ts',
+    search: 'this.#awaited.size > 0 && isLimited(open)',
+    replace: 'false && isLimited(open)',
+    test: 'test/server/testing/simulator/source-options.test.ts',
+    title: 'oldest invocation first',
+  },
+  {
+    name: 'each worker counts a limit for itself',
+    file: 'src/server/actors/owner/owner.ts',
+    search: 'permits: store.permits',
+    replace: 'permits: undefined',
+    test: 'test/server/actors/owner/permits.property.test.ts',
+    title: '',
+  },
   // Creation and event are one commit.
   {
     name: 'an actor is created without its event',
