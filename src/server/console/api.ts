@@ -60,7 +60,14 @@ export function open(path: string, { headers, ...options }: Options = {}): Promi
  * A request may take any time while the node responds to others. It is given up when the node falls silent.
  * @throws Refused
  */
-export async function request<T>(path: string, { signal, ...options }: Options = {}): Promise<T> {
+export async function request<T>(path: string, options?: Options): Promise<T> {
+  return (await requestWithStatus<T>(path, options)).body;
+}
+
+async function requestWithStatus<T>(
+  path: string,
+  { signal, ...options }: Options = {},
+): Promise<{ readonly status: number; readonly body: T }> {
   const controller = new AbortController();
   const ending = merge(aborts(signal), silences(responses)).subscribe(() => controller.abort());
   const [response, text] = await open(path, { ...options, signal: controller.signal })
@@ -75,7 +82,7 @@ export async function request<T>(path: string, { signal, ...options }: Options =
   if (path === 'charts')
     codeProblem.next(decodeURIComponent(response.headers.get('actorum-problem') ?? '') || null);
   const body = (parseJson(text) ?? null) as (T & { readonly text?: unknown }) | null;
-  if (response.ok && body !== null) return body;
+  if (response.ok && body !== null) return { status: response.status, body };
   throw new Refused(
     response.status,
     String(body?.text ?? `the node responded with status ${response.status}`),
@@ -97,6 +104,11 @@ export function change<T>(method: string, path: string, body?: string, ifIndex?:
   return request<T>(path, { method, headers, ...content }).finally(() => changes.next());
 }
 
+export type ChangedKey = Pick<Register, 'context'> & {
+  /** The conflict store has kept the change, but no majority has confirmed it. */
+  readonly underReplicated: boolean;
+};
+
 /**
  * Writes or deletes a key. Except in mode lww, it replaces only the versions that the user has `seen`. A write keeps the lease.
  * @param body the value as JSON
@@ -106,7 +118,7 @@ export function changeKey(
   key: string,
   seen: Register,
   body?: string,
-): Promise<Pick<Register, 'context'>> {
+): Promise<ChangedKey> {
   const [version] = seen.versions;
   const headers: Record<string, string> = {};
   if (seen.context !== undefined) headers['actorum-context'] = seen.context;
@@ -115,9 +127,9 @@ export function changeKey(
   const content = body === undefined ? {} : { body };
   const query = method === 'PUT' && seen.lease !== undefined ? `?lease=${seen.lease}` : '';
   const path = `kv/${encoded(key)}${query}`;
-  return request<Pick<Register, 'context'>>(path, { method, headers, ...content }).finally(() =>
-    changes.next(),
-  );
+  return requestWithStatus<Pick<Register, 'context'>>(path, { method, headers, ...content })
+    .then((response) => ({ ...response.body, underReplicated: response.status === 202 }))
+    .finally(() => changes.next());
 }
 
 export function actorPathOf(type: string, id: string): string {

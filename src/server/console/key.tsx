@@ -13,6 +13,8 @@ import type { Register } from './responses.ts';
 
 const SHOWN_CHARACTERS = 2000;
 const SHOWN_KEYS = 20;
+const UNDER_REPLICATED =
+  'This node has stored your change, but no majority has confirmed it. It is lost if this disk fails before another node has received it.';
 
 type Lease = {
   readonly ttlMs: number;
@@ -29,14 +31,15 @@ export function KeyScreen({ name }: { readonly name: string }) {
   const { value: register, error } = useResponse<Register>(`registers/${encoded(name)}`);
   const action = useAction();
   const [draft, setDraft] = useState<Draft | null>(null);
+  const [warning, setWarning] = useState<string>();
+  const change: typeof changeKey = async (...args) => {
+    const changed = await changeKey(...args);
+    setWarning(changed.underReplicated ? UNDER_REPLICATED : undefined);
+    return changed;
+  };
   /** Keeps one version, or none. The draft then replaces the result. */
   const reduceTo = async (seen: Register, kept?: Version) => {
-    const { context } = await changeKey(
-      kept ? 'PUT' : 'DELETE',
-      name,
-      seen,
-      kept && JSON.stringify(kept.value),
-    );
+    const { context } = await change(kept ? 'PUT' : 'DELETE', name, seen, kept && JSON.stringify(kept.value));
     const result = {
       chart: seen.chart,
       state: seen.state,
@@ -67,6 +70,7 @@ export function KeyScreen({ name }: { readonly name: string }) {
         ) : null}
       </div>
       <Problem text={action.problem ?? (error?.status === 0 ? undefined : error?.message)} />
+      <Problem text={warning} />
       {register?.versions.length === 0 ? <TrimmedLink text={name} linkTo={keyLink} /> : null}
       {register ? (
         <div class="columns register">
@@ -86,7 +90,7 @@ export function KeyScreen({ name }: { readonly name: string }) {
             ) : (
               <>
                 {register.lease ? <LeaseDetails name={name} id={register.lease} /> : null}
-                <Editor {...{ name, register, draft, setDraft }} />
+                <Editor {...{ name, register, draft, setDraft, change }} />
               </>
             )}
           </div>
@@ -186,9 +190,10 @@ type EditorProps = {
   readonly register: Register;
   readonly draft: Draft | null;
   readonly setDraft: (draft: Draft | null) => void;
+  readonly change: typeof changeKey;
 };
 
-function Editor({ name, register, draft, setDraft }: EditorProps) {
+function Editor({ name, register, draft, setDraft, change }: EditorProps) {
   const seen = draft?.seen ?? register;
   const values = seen.versions.map(({ value }) => value);
   const isConflict = values.length > 1;
@@ -197,7 +202,7 @@ function Editor({ name, register, draft, setDraft }: EditorProps) {
     if (isConflict && draft === null)
       throw new Error('These are all the siblings. Merge them into a single value that replaces them.');
     try {
-      await changeKey('PUT', name, seen, typed);
+      await change('PUT', name, seen, typed);
     } catch (error) {
       if ((error as { readonly status?: number }).status !== 412) throw error;
       throw new Error('Another client has changed this key. Press Discard to start from its new value.');

@@ -3,6 +3,7 @@ import { beforeAll, describe, expect, it } from 'vitest';
 import { connect } from '../../../src/client/index.ts';
 import type { NodeOptions } from '../../../src/server/index.ts';
 import { findBrowser, startBrowser } from '../../support/browser.ts';
+import { freePorts } from '../../support/ports.ts';
 import { ignoreStalls } from '../../support/stalls.ts';
 import { startConflictNode } from '../conflict-nodes.ts';
 
@@ -82,6 +83,15 @@ describe.skipIf(executable === null)('the keys of the console', () => {
     await lights('lww-register.live');
     await press('Delete');
     await lights('lww-register.deleted');
+    expect(await page.locator('.problem').count()).toBe(0);
+  });
+
+  it.each(['Write', 'Delete'])('warns after %s if no majority has the change', async (button) => {
+    const [own, absent] = await freePorts(2);
+    await openKey({ id: 'n1', cluster: { n1: `127.0.0.1:${own}`, n2: `127.0.0.1:${absent}` } }, 'milk');
+    await shows('.versions pre', '"milk"');
+    await press(button);
+    await shows('.problem', 'no majority has confirmed it');
   });
 
   it('shows a key of the Raft store, and overwrites no later write', async () => {
