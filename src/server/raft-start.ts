@@ -261,7 +261,8 @@ function explainWaiting({ id, isManualInit }: ServeOptions, voters: readonly str
     );
   } else if (voters.length > 1) {
     log.info(
-      `${id} has no data. A new cluster starts when ${inWords(voters, 'and')} are all running, and all empty`,
+      `${id} has no data. A new cluster starts when ${inWords(voters, 'and')} are all running, and all empty. ` +
+        'If one of them has data, keep its directory, which may be the only copy; GET /status says what to do',
     );
   }
 }

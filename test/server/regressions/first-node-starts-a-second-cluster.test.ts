@@ -126,3 +126,12 @@ it('a removed node stays removed when it restarts', async () => {
   await expect.poll(() => cluster.log('n2'), PATIENCE).toContain('n2 was removed');
   expect(await admin('n1', 'members')).not.toMatch(/^n2/m);
 });
+
+it('an empty majority tells the operator to keep the remaining directory', async () => {
+  cluster = await EmbeddedCluster.start(['n1', 'n2', 'n3']);
+  for (const id of ['n2', 'n3']) await cluster.stopAbruptly(id);
+  for (const id of ['n2', 'n3']) await restartEmpty(id);
+  expect(cluster.log('n2')).toContain('keep its directory, which may be the only copy; GET /status says');
+  const readStatus = async () => (await fetch(`${cluster.url('n2')}/status`)).text();
+  await expect.poll(readStatus, PATIENCE).toContain('keep all remaining directories');
+});
