@@ -53,13 +53,11 @@ function changeMachine(from: string, to: string, name = 'checkout.ts'): void {
 
 it.runIf(SOAK)('the tests of a lab pass our Raft, and fail the skeleton and three wrong solutions', () => {
   const raft = readFileSync(join(ROOT, 'examples/protocols/raft.ts'), 'utf8');
-  const [, skeleton] = /^```js\n([\s\S]*?)^```$/m.exec(
-    readFileSync(join(ROOT, 'docs/grade-a-lab.md'), 'utf8'),
-  )!;
+  const skeleton = readFileSync(join(ROOT, 'examples/lab/skeleton.mjs'), 'utf8');
   const localRead = `read: { actions: reply(({ context, event }) => apply({ ...context.values }, event)) }`;
   const submissions = {
     'right.ts': raft,
-    'skeleton.ts': skeleton!,
+    'skeleton.ts': skeleton,
     'ignores-logs.ts': raft.replace('process.env.BUG', "'1'"),
     'local-read.ts': raft.replace("read: { target: '.replicating', actions: 'appendRequest' }", localRead),
     'volatile-log.ts': raft.replace("'votedFor', 'log']", "'votedFor']"),
@@ -68,9 +66,9 @@ it.runIf(SOAK)('the tests of a lab pass our Raft, and fail the skeleton and thre
   writeFileSync(join(project, 'package.json'), '{ "type": "module" }');
   for (const [name, text] of Object.entries(submissions))
     writeFileSync(join(project, 'submissions', name), text);
-  writeFileSync(join(project, 'grade.test.ts'), recipesIn('grade-a-lab.md')[0]!);
+  cpSync(join(ROOT, 'examples/lab/grade.mjs'), join(project, 'grade.test.mjs'));
   const { output } = runVitest('grade', '--reporter=verbose');
-  const failed = [...output.matchAll(/^ +× grade.test.ts > (.*?)(?: \d+ms)?$/gm)].map(([, name]) => name!);
+  const failed = [...output.matchAll(/^ +× grade.test.mjs > (.*?)(?: \d+ms)?$/gm)].map(([, name]) => name!);
   expect(
     failed.filter((name) => name.startsWith('right.ts')),
     output,

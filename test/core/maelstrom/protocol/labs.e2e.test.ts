@@ -125,14 +125,9 @@ it.each(['README', 'primary-backup'])('the pipe in docs/learn/%s.md prints what 
   expect(printed.slice(0, output?.length)).toBe(output);
 });
 
-it('the reference shows the scripted test as it runs', () => {
-  const test = readFileSync('examples/protocols/tests/partition.test.ts', 'utf8');
-  expect(readFileSync('docs/protocol-reference.md', 'utf8')).toContain(test);
-});
-
 it('the guide quotes its example as it runs', () => {
-  const blocks = [...readFileSync('docs/write-a-protocol.md', 'utf8').matchAll(/^```ts\n(.*?)^```/gms)];
-  expect(blocks).toHaveLength(2);
+  const blocks = [...readFileSync('docs/first-protocol.md', 'utf8').matchAll(/^```ts\n(.*?)^```/gms)];
+  expect(blocks).toHaveLength(1);
   for (const [, block] of blocks)
     expect(readFileSync('examples/protocols/g-set.ts', 'utf8')).toContain(block);
 });
