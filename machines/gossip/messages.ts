@@ -43,7 +43,7 @@ export type Metadata = {
 
 /**
  * The secrets with which nodes sign contexts and session tokens, by name. The cluster's key is named after its id. The
- * others come from nodes that had to sign before they met the cluster (docs/decisions/0122-session-tokens.md).
+ * others come from nodes that had to sign before they met the cluster (docs/conflict-store.md).
  */
 export type SigningKeys = { readonly [name: string]: string };
 

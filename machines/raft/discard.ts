@@ -8,7 +8,17 @@ import { lastIndex, lastTerm } from './log.ts';
  *
  * Such a follower votes as if it had already installed the snapshot, and does not campaign until its log has reached
  * that checkpoint. The installation would have replaced the old log, too. So in an election it is an ordinary slow
- * follower, and Raft's own argument for safety applies (docs/decisions/0018-snapshots.md).
+ * follower, and Raft's own argument for safety applies (paper section 5.4). It never claims entries that it lacks: it
+ * acknowledges only what is on its disk, and cannot become the leader. A crash changes nothing, because the discard is
+ * one atomic write. A second discard keeps the later of the two snapshots, since a new leader may send an earlier one.
+ *
+ * Every running majority can still elect a leader. Take the latest snapshot for which one of its nodes has discarded. A
+ * quorum has committed that snapshot's last entry, and one node of that quorum is in the majority. That node still has
+ * the entry, because it could only discard it for a later snapshot. So the majority contains a log for which all its
+ * nodes vote.
+ *
+ * A late chunk can make a follower discard entries that it has acknowledged to the current leader. Its rejections then
+ * name the snapshot, and the leader sends the data again. That is not a lost log, and the follower keeps its vote.
  */
 
 type Follower = Pick<RaftContext, 'log' | 'snapshots'>;

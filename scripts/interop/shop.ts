@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
+import { readFileSync } from 'node:fs';
 import { connect, createServer, type Socket } from 'node:net';
 import { freePorts } from '../../test/support/ports.ts';
-import { readBlock, startNginx, waitUntilReady } from './application.ts';
+import { startNginx, waitUntilReady } from './application.ts';
 import { eventually, type Recipe, type Workspace } from './workspace.ts';
 
-const PAGE = 'web-app.md';
 const IDS = ['n1', 'n2', 'n3'];
 const STORES = { conflict: ['--workload=lww-kv', '--mode=vv'], raft: [] };
 /** Replication must take longer than a visitor's next request, or the cookie would make no difference. */
@@ -69,8 +69,10 @@ class Visitor {
 async function startShop(workspace: Workspace, store: keyof typeof STORES) {
   const [http, relays, peers] = [await freePorts(5), await freePorts(3), await freePorts(3)];
   const documented = ['7081', '7082', '7083', '7080', '3000'];
-  const read = (marker: string) =>
-    readBlock(PAGE, marker).replace(/708\d|3000/g, (port) => String(http[documented.indexOf(port)]));
+  const read = (name: string) =>
+    readFileSync(`examples/shop/${name}`, 'utf8').replace(/708\d|3000/g, (port) =>
+      String(http[documented.indexOf(port)]),
+    );
   const links = new PeerLinks();
   const cluster = IDS.map((id, i) => `${id}=127.0.0.1:${relays[i]}`).join();
   const nodes = IDS.map((id, i) => {
@@ -81,9 +83,9 @@ async function startShop(workspace: Workspace, store: keyof typeof STORES) {
     return { id, url: `http://127.0.0.1:${http[i]}`, start, program: start() };
   });
   for (const { program, url } of nodes) await waitUntilReady(program, url);
-  startNginx(workspace, read('proxy_pass'));
-  workspace.write('cart.mjs', read('// cart.mjs'));
-  workspace.start('node', [workspace.write('shop.mjs', read('// shop.mjs')), store]);
+  startNginx(workspace, read('nginx.conf'));
+  workspace.write('cart.mjs', read('cart.mjs'));
+  workspace.start('node', [workspace.write('shop.mjs', read('shop.mjs')), store]);
   /** The leader, if the store has one. */
   const findVictim = async () => {
     const { leader } = (await (await fetch(`${nodes[0]!.url}/health`)).json()) as { leader?: string };
@@ -147,7 +149,7 @@ async function checkRemoval({ visit, links, nodes }: Shop): Promise<void> {
   assert.deepEqual(await laptop.ask('GET'), ['tea']);
 }
 
-/** The application of docs/web-app.md, on both stores. */
+/** The application of examples/shop, on both stores. */
 export const shop: Recipe = {
   needs: { nginx: "Debian's nginx" },
   async run(workspace) {

@@ -102,7 +102,7 @@ it.runIf(SOAK)('the generated tests of the page pass', ({ skip }) => {
 it.runIf(SOAK)(
   'the test for a committed diagram passes, fails after a change of the machine, and redraws',
   () => {
-    const [recipe, ...others] = recipesIn('charts.md');
+    const [recipe, ...others] = recipesIn('visualize.md');
     expect(others).toEqual([]);
     writeFileSync(join(project, 'src/diagram.test.ts'), String(recipe));
     expect(runVitest()).toMatchObject({ status: 0 });

@@ -1,8 +1,8 @@
 import type { Json } from '../../../machines/json.ts';
 
 /**
- * The trace of a run as JSON lines: first a header, then one record in each line, in the order of time. docs/trace.md
- * explains every field.
+ * The trace of a run as JSON lines: first a header, then one record in each line, in the order of time. docs/visualize.md
+ * gives an overview.
  */
 
 export const TRACE_FORMAT = 'actorum-trace';

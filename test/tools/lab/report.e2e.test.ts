@@ -65,8 +65,9 @@ describe('the report of the lab', () => {
     const tables = tablesOf(results);
     expect(readFileSync(join(DOCS, 'clocks', 'tables.md'), 'utf8'), MENDED).toBe(tables);
     const text = readFileSync(join(DOCS, 'clocks.md'), 'utf8');
-    for (const table of tables.trim().split('\n\n').slice(1))
-      expect(text, 'copy it from tables.md').toContain(table);
+    const [, verdicts] = tables.split('\n\n');
+    expect(text, 'copy it from tables.md').toContain(verdicts);
+    expect(text).toContain('(clocks/tables.md)');
     for (const { file } of figures) expect(text).toContain(`(clocks/${file})`);
   });
 

@@ -12,7 +12,7 @@ export type Verification = 'valid' | 'wrong' | 'unknown';
 
 /**
  * Signs texts with the keys in the cluster's metadata, and verifies the signatures of all members. A signature is
- * `KEY.HMAC`, where `KEY` is the name of its key. See docs/decisions/0122-session-tokens.md.
+ * `KEY.HMAC`, where `KEY` is the name of its key. See docs/conflict-store.md.
  */
 export class Signer {
   readonly #metadata: ClusterMetadata;

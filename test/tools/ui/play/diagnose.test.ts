@@ -44,8 +44,8 @@ it.each(PLANTED.slice(SOAK ? 0 : 1, 2))(
   },
 );
 
-it('the command of docs/break-raft.md names its faults, and prints the lines that the page quotes', async () => {
-  const page = readFileSync(new URL('../../../../docs/break-raft.md', import.meta.url), 'utf8');
+it('the command of docs/raft.md names its faults, and prints the lines that the page quotes', async () => {
+  const page = readFileSync(new URL('../../../../docs/raft.md', import.meta.url), 'utf8');
   const options = /^npx actorum sim (.*) --trace/m.exec(page)![1]!.split(' ');
   expect(options).toContain('--nemesis');
   const { stdout } = await runCommand(simCommand, [...options, '--bug', 'blind-vote']);

@@ -1,10 +1,9 @@
 import { once } from 'node:events';
-import { writeFileSync } from 'node:fs';
+import { copyFileSync, readFileSync, writeFileSync } from 'node:fs';
 import type { Server } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
-import { readBlock } from '../../../scripts/interop/application.ts';
 import type { Cluster } from '../../../src/client/index.ts';
 import { ignoreStalls } from '../../support/stalls.ts';
 import { EmbeddedCluster } from '../embedded-cluster.ts';
@@ -13,17 +12,17 @@ ignoreStalls();
 
 const STORES = { raft: [], conflict: ['--workload', 'lww-kv', '--mode', 'vv'] };
 
-/** Runs the guide's server in this process, and returns the URL of a cart. */
+/** Runs the server of examples/shop in this process, and returns the URL of a cart. */
 async function startShop(store: keyof typeof STORES): Promise<string> {
   const nodes = await EmbeddedCluster.start(['n1'], ...STORES[store]);
-  const code = readBlock('web-app.md', '// shop.mjs')
+  const code = readFileSync('examples/shop/shop.mjs', 'utf8')
     .replace('actorum/client', new URL('../../../src/client/index.ts', import.meta.url).href)
     .replace("'http://127.0.0.1:7080'", `'${nodes.url('n1')}', { deadlineMs: 60_000 }`)
     .replace('process.argv[2]', `'${store}'`)
     .replace('const cluster', 'export $&')
     .replace('createServer(', 'export const server = $&')
     .replace('3000', '0');
-  writeFileSync(join(nodes.directory, 'cart.mjs'), readBlock('web-app.md', '// cart.mjs'));
+  copyFileSync('examples/shop/cart.mjs', join(nodes.directory, 'cart.mjs'));
   writeFileSync(join(nodes.directory, 'shop.mjs'), code);
   const { server, cluster }: { server: Server; cluster: Cluster } = await import(
     join(nodes.directory, 'shop.mjs')
