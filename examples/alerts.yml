@@ -1,5 +1,5 @@
 # Alert rules for Prometheus, for one cluster that is scraped as the job "actorum". Adjust the limits to your load.
-# docs/monitoring.md describes the metrics.
+# docs/operate.md describes the metrics.
 groups:
   - name: actorum-cluster
     rules:

@@ -15,7 +15,7 @@ export type AuditCaller = {
   readonly certificate?: string | undefined;
 };
 
-/** Logs the caller of each backup, repair or deletion, and counts denials. See docs/monitoring.md. */
+/** Logs the caller of each backup, repair or deletion, and counts denials. See docs/operate.md. */
 export class AuditLog {
   readonly denials = { unauthenticated: 0, forbidden: 0, certificate: 0 };
   readonly #log: Logger;

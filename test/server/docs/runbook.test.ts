@@ -8,9 +8,9 @@ import { BUNDLE } from '../../end-to-end/node-process.ts';
 import { SOAK } from '../../support/more.ts';
 import { ownNodes } from '../own-nodes.ts';
 
-/** Runs the commands of docs/runbook.md in a shell, one after the other, against the incident that the page describes. */
+/** Runs the commands of docs/operate.md in a shell, one after the other, against the incident that the page describes. */
 
-const PAGE = readFileSync('docs/runbook.md', 'utf8');
+const PAGE = readFileSync('docs/operate.md', 'utf8');
 const PATIENT = { timeout: 60_000 };
 
 const orderText = ({ version = '1', paid = 'paid', receipt = 'event.output.id', migrate = 'undefined' }) => `

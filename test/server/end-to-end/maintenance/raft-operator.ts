@@ -4,7 +4,7 @@ import { Operator, PATIENCE, type Procedures } from './operator.ts';
 /** With the default, a busy machine changes leaders so often that no snapshot is completed. */
 const TIMING = ['--election-timeout-ms', '2000'];
 
-/** Follows docs/deploy.md, docs/membership.md and docs/durability.md. */
+/** Follows docs/deploy.md and docs/durability.md. */
 export class RaftOperator extends Operator {
   /** The value of `--cluster` for each node that has it. The others have `--join`. */
   #initialMembers = new Map<string, string>();
