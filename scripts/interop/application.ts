@@ -20,10 +20,10 @@ export function readBlock(page: string, marker: string): string {
   return block;
 }
 
-/** Writes the files that the page about frameworks shows under these names. A node gets a free port. */
+/** Writes the files that the page about embedding shows under these names. A node gets a free port. */
 export function writeDocumented(workspace: Workspace, ...names: readonly string[]): void {
   for (const name of names) {
-    const text = readBlock('actors/frameworks.md', ` ${name}\n`);
+    const text = readBlock('actors/embedding.md', ` ${name}\n`);
     workspace.write(name, text.replace('startNode({', "startNode({ http: '127.0.0.1:0',"));
   }
 }

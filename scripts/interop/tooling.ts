@@ -55,7 +55,7 @@ export const pnpm: Recipe = {
     await workspace.check(
       '"actorum dev" reloads a machine from the sources of a workspace package',
       async () => {
-        const settings = readBlock('actors/frameworks.md', 'allowBuilds');
+        const settings = readBlock('actors/embedding.md', 'allowBuilds');
         const dependencies = {
           actorum: `file:${workspace.settings.tarball}`,
           machines: 'workspace:*',

@@ -25,7 +25,21 @@ export type Placement = {
 /** Takes null when a call gets its place, and otherwise the reason why it gets none. It must not use the window. */
 type Admit = (refusal: string | null) => void;
 
-/** Keeps a fixed number of calls open for a client or an embedded node, and queues the others. See decision 0142. */
+/**
+ * Keeps a fixed number of calls open for a client or an embedded node, and queues the others. docs/client.md states the
+ * rules, and a change to them must pass the load simulator. These are their reasons:
+ *
+ * - With fewer open calls, a burst of small ones needs more requests and commits.
+ * - An earlier call's completion restarts a default deadline, or a call that has waited in the node's queue would have
+ *   no time left for a failover. Later calls restart it only once, or a call that always fails would never end.
+ * - A call that waits to retry frees its place, or a few failing calls would fill a lane. One that was refused for
+ *   overload keeps it, or the whole queue would run into the same refusal, unless the node has marked it as `blocked`.
+ * - An abandoned call keeps its place until its response arrives. Otherwise calls with the same timeout would pass one
+ *   place along, and each would end as unknown.
+ * - The node reports large responses, because a fixed limit that suits them would slow down small ones.
+ *
+ * A library such as p-queue has no limit on bytes, and its task cannot give up its place and return.
+ */
 export class CallWindow {
   maxOpenCalls: number | undefined;
   readonly #lanes = new TransientMap<string, Lane>();

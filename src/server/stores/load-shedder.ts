@@ -28,7 +28,11 @@ type Respond = (response: StoreResponse) => void;
 type Ticket = { readonly arrivedMs: number; readonly target: string; isOpen: boolean; next: Ticket | null };
 
 /**
- * Refuses a write at once if it would probably miss its deadline. See decision 0112.
+ * Refuses a write at once if it would probably miss its deadline. See docs/client.md.
+ *
+ * Refusing by the observed delay alone, as CoDel does, would react only after the queue has outgrown the deadline. A
+ * caller is a client, because an address would join all callers behind a proxy, and a token all programs of an
+ * application. An actor does not serve its newest request first, because that would reorder one caller's events.
  *
  * It runs on the node that the client has called, before the request goes anywhere, so a refusal is definite and costs
  * no commit. By Little's law, the node's own open requests and their rate of completion give the wait, wherever the

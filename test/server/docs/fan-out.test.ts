@@ -6,10 +6,9 @@ import { promisify } from 'node:util';
 import { expect, it, onTestFinished } from 'vitest';
 import { ownNodes } from '../own-nodes.ts';
 
-const PAGE = readFileSync('docs/actors/fan-out.md', 'utf8');
-const [MACHINE = '', CLIENT = '', OUTPUT = ''] = [...PAGE.matchAll(/^```(?:ts|text)\n(.*?)^```$/gms)].map(
-  ([, block]) => block,
-);
+const MACHINE = readFileSync('examples/fan-out/batch.ts', 'utf8');
+const CLIENT = readFileSync('examples/fan-out/run.ts', 'utf8');
+const [, OUTPUT = ''] = /^```text\n(a\.png.*?)^```$/ms.exec(readFileSync('docs/first-app.md', 'utf8')) ?? [];
 
 /** Leaves out progress, whose delivery is not guaranteed. */
 const listResults = (output: string) =>

@@ -10,8 +10,7 @@ import { ownNodes } from '../own-nodes.ts';
 
 const ROWS = SOAK ? 10_000 : 300;
 const DAY = 86_400_000;
-const [SCRIPT = ''] =
-  /\/\/ move-orders\.mjs.*?(?=```)/s.exec(readFileSync('docs/actors/moving.md', 'utf8')) ?? [];
+const SCRIPT = readFileSync('examples/move-orders.mjs', 'utf8');
 
 it.runIf(hasPostgres)(
   `the documented script moves ${ROWS} rows, through a kill and a row that does not fit`,

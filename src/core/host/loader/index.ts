@@ -15,7 +15,12 @@ import { type CompilerOptions, readCompilerOptions } from './tsconfig.ts';
 
 /**
  * Loads the modules of users, JavaScript as well as TypeScript: with the user's own loader if the process has one, and
- * otherwise with ours. See docs/decisions/0144-module-loader.md.
+ * otherwise with ours. See docs/actors/embedding.md.
+ *
+ * JavaScript takes the same route as TypeScript, without a first attempt under Node's own rules, because Node remembers
+ * a failed import. The static imports are compiled first, and esbuild is then stopped, so that a node keeps no compiler
+ * in memory. The hooks of `require` use `Module._extensions`, `_resolveFilename` and `_compile`, which Node does not
+ * document, as tsx and Babel do. The shortcut for self-contained modules can go when Node 22 does.
  */
 
 /** The first releases in which the hooks of `module.registerHooks` leave the `require` of CommonJS intact. */

@@ -1,12 +1,4 @@
-# Fan-out tutorial
-
-In this tutorial, a workflow converts several files in parallel, with one child machine per file. A typed client prints its progress and waits for the result. [Install Actorum](../getting-started.md#install) first.
-
-## Spawn a child for each file
-
-Save this as `batch.ts`:
-
-```ts
+// Converts files in parallel, with one child machine for each. See docs/first-app.md.
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { DurableMeta } from 'actorum/node';
 import { assign, enqueueActions, fromPromise, sendParent, setup } from 'xstate';
@@ -80,49 +72,3 @@ export const batch = setup({
   },
   output: ({ context }) => context.results,
 });
-```
-
-The children are stored with their parent. [`meta.sources`](machines.md#concurrency-timeouts-and-retries) runs two conversions at a time, and retries a failed one once. Start a node:
-
-```sh
-npx actorum dev batch.ts
-```
-
-To use [PostgreSQL](../postgres.md), add `--store postgres://localhost/shop`.
-
-## Wait for the result with a typed client
-
-Save this as `run.ts`. The events, the progress and the output all get their types from the machine:
-
-```ts
-import { connect } from 'actorum/client';
-import { toPromise } from 'xstate';
-import type { batch } from './batch.ts';
-
-const cluster = connect('http://127.0.0.1:7070');
-const ref = await cluster.actor<typeof batch>('batch', crypto.randomUUID()).ref();
-
-ref.on('progress', ({ file, percent }) => console.log(`${file}: ${percent}%`));
-ref.send({ type: 'START', files: ['a.png', 'b.png', 'notes.txt'] });
-
-for (const { file, ok } of await toPromise(ref)) console.log(file, ok ? 'converted' : 'failed');
-cluster.close();
-```
-
-Install tsx with `npm install --save-dev tsx`, and run `npx tsx run.ts` in a second terminal. The order of the files may vary:
-
-```text
-a.png: 50%
-b.png: 50%
-a.png: 100%
-b.png: 100%
-a.png converted
-b.png converted
-notes.txt failed
-```
-
-## Break it
-
-Add more files, run the client again, and kill the node with `kill -9`, using the process id that it printed. A new node starts, and the client reconnects. Finished files are not converted again. Interrupted conversions start over and repeat their [progress](machines.md#progress), but each file appears in the result once.
-
-Before you spawn thousands of children, read about [their limits](machines.md#many-children).
