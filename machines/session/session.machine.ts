@@ -13,7 +13,8 @@ import type { ClockToken, SignedEvent } from './token.ts';
  */
 export type SessionContext = {
   /**
-   * The highest log index that the client has seen, and so the token of its next read; 0 unless in state `tracking`.
+   * The highest log index that the client has seen, and so the token (`last_write_index`) of its next read; 0 unless in
+   * state `tracking`.
    */
   readonly lastSeenIndex: number;
   /**

@@ -96,9 +96,8 @@ export default defineConfig({
               /^(a|an|the|i|my|how|what|do|does|is|to)$/i.test(term) ? null : term.toLowerCase(),
             // In a short word, one changed letter makes another word: "lock" would find "clock".
             fuzzy: (term) => (term.length > 5 ? 0.2 : false),
-            // Guides rank above generated pages and design notes.
-            boostDocument: (id) =>
-              /\/(api\/|charts\/|decisions\/|architecture|CHANGELOG)/.test(id) ? 0.3 : 1,
+            // Guides rank above generated pages, the architecture and the changelog.
+            boostDocument: (id) => (/\/(api\/|charts\/|architecture|CHANGELOG)/.test(id) ? 0.3 : 1),
           },
         },
       },

@@ -19,7 +19,7 @@ const SILENCE_SHARE = 0.4;
 
 /**
  * Tells a slow response from a lost one. Before an attempt times out, the client asks `GET /ready` which of its attempts
- * the node has open. One question covers all of them, and a node that cannot serve responds with an error.
+ * the node has open. One request asks about all of them, and a node that cannot serve responds with an error.
  */
 export class Attempts {
   readonly #send: Send;

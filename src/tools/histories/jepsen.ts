@@ -91,8 +91,8 @@ function registers(): Translate {
 }
 
 /**
- * Maelstrom's Kafka clients (src/core/maelstrom/workload/kafka.clj). Its history lacks the offsets of a poll, so they are
- * followed as the client does. The final polls come after an `assign` that seeks to the beginning.
+ * Maelstrom's Kafka clients (its namespace `maelstrom.workload.kafka`). Its history lacks the offsets of a poll, so they
+ * are followed as the client does. The final polls come after an `assign` that seeks to the beginning.
  */
 function kafka(): Translate {
   const clients = new Map<number, { offsets: Map<string, number>; isFinal: boolean }>();

@@ -232,7 +232,7 @@ export class PropertyMonitor {
     for (const { dest, body } of sent) close(`${dest} ${body.in_reply_to}`, body);
   }
 
-  /** The `start` or `end` that the next event of the history gets. */
+  /** The logical time of the next event in the history. */
   get #nextMoment(): number {
     return 2 * this.#history.length - this.#openCalls.size + 1;
   }

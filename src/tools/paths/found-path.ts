@@ -35,7 +35,10 @@ export type Path<M extends AnyStateMachine> = {
   readonly fromState?: SnapshotFrom<M>;
 };
 
-/** A path that the machine has taken, with its own guards and assignments. A started actor agrees with each step. */
+/**
+ * A path that the machine has taken, with its own guards and assignments. `createActor(machine)` reaches the same
+ * snapshots on these events.
+ */
 export type RealPath<M extends AnyStateMachine> = Path<M> & {
   readonly kind: 'real';
   /**

@@ -57,9 +57,9 @@ export type ActorStore = {
    */
   scan(done: (names: readonly string[], arrivals: readonly MailboxCounts[]) => void): void;
   /**
-   * Reads one receiver's messages in commit order. Only messages that `scan` has already counted are returned. A due
-   * timer overtakes the first message that was sent after its due time, and with it all later ones. So the store must
-   * correct the send times of a sender whose clock was fast.
+   * Reads one receiver's messages in commit order. Only messages that `scan` has already counted are returned. The
+   * store must correct the send times of a sender whose clock was fast, because a due timer overtakes the first message
+   * that was sent after its due time, and with it all later ones.
    */
   readMessages(query: MessageQuery, done: (messages: readonly OutboxMessage[]) => void): void;
   /**
