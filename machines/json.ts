@@ -59,7 +59,7 @@ type JsonObject = { readonly [name: string]: Json };
 /**
  * Parses JSON like `JSON.parse`, which no other code may call because of a bug in Node 24.16 and 26.10. There,
  * `JSON.parse` can replace a field name that contains an escape with a name from an earlier text, which may be another
- * user's (findings/node-json-parse-confuses-escaped-names.sh). This function works around that.
+ * user's. This function works around that.
  * @throws SyntaxError
  */
 export function fromJson(text: string): unknown {

@@ -1,3 +1,4 @@
+import { spawnSync } from 'node:child_process';
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -109,16 +110,6 @@ it('lists every guide in the table of contents, from which the site builds its s
   expect(guides.filter((page) => !listed.includes(page))).toEqual([]);
 });
 
-it('lists every finding in the README of its folder', () => {
-  const index = readFileSync(join(ROOT, 'findings/README.md'), 'utf8');
-  const listed = [...index.matchAll(/^- \[.+?\]\((.+?)\)/gm)].map(([, link]) => link);
-  expect(listed.sort()).toEqual(
-    readdirSync(join(ROOT, 'findings'))
-      .filter((name) => name.endsWith('.sh'))
-      .sort(),
-  );
-});
-
 it('names a test for each guarantee', () => {
   const [, ...guarantees] = readFileSync(join(ROOT, 'docs/guarantees.md'), 'utf8').split(/^\*\*/m);
   expect(guarantees.length).toBeGreaterThan(0);
@@ -195,6 +186,58 @@ describe('every page', () => {
     const { scripts } = JSON.parse(readFileSync(join(ROOT, 'package.json'), 'utf8')) as { scripts: object };
     const named = [...text.matchAll(/npm run ([\w:-]+)/g)].map((match) => match[1]!);
     return named.filter((name) => !Object.hasOwn({ ...scripts, ...APP_SCRIPTS }, name));
+  });
+});
+
+/**
+ * The references of a text that lead to no page or heading. A reference is a path from the root of the repository,
+ * with an anchor or with a quoted heading before or after it.
+ */
+function findDeadReferences(text: string): string[] {
+  const references = text
+    .replace(/\s*\n\s*(?:\*|\/\/|#|--) /g, ' ')
+    .matchAll(
+      /(?:"([^"\n]+)" (?:in|of) )?(?<![\w/-])((?:docs|examples|machines)\/[\w/-]+\.md|(?:README|CONTRIBUTING|SECURITY|CHANGELOG)\.md)(?:#([\w-]+)|,? \(?(?:under |section )?"([A-Z][^"\n]+)")?/g,
+    );
+  return [...references].flatMap(([reference, before, page, anchor, after]) => {
+    if (!existsSync(join(ROOT, page!))) return reference;
+    const heading = before ?? after;
+    const [wanted] = heading === undefined ? [anchor] : anchorsOf(`# ${heading}`);
+    const anchors = anchorsOf(readFileSync(join(ROOT, page!), 'utf8'));
+    return wanted === undefined || anchors.has(wanted) ? [] : reference;
+  });
+}
+
+it('tells dead references from live ones', () => {
+  const dead = [
+    'docs/gone.md',
+    'docs/architecture.md#gone',
+    '"Gone" in CONTRIBUTING.md',
+    'docs/architecture.md, "Gone"',
+  ];
+  const live = ['docs/architecture.md#rules', '"Add a page" in CONTRIBUTING.md', 'other/docs/gone.md'];
+  expect(findDeadReferences([...dead, ...live].join('; '))).toEqual(dead);
+});
+
+const TRACKED = spawnSync('git', ['ls-files', '-z'], { cwd: ROOT, encoding: 'utf8' });
+
+describe.skipIf(TRACKED.status !== 0)('every tracked file', () => {
+  // What a release has stored cannot change.
+  const isExempt = (file: string) =>
+    /^test\/server\/formats\/(golden|archive)\/|\.png$/.test(file) || import.meta.filename.endsWith(file);
+  const findInFiles = (find: (text: string) => string[]) =>
+    TRACKED.stdout
+      .split('\0')
+      .filter((file) => file !== '' && !isExempt(file) && existsSync(join(ROOT, file)))
+      .flatMap((file) => find(readFileSync(join(ROOT, file), 'utf8')).map((found) => `${file}: ${found}`));
+
+  it('refers only to existing pages and headings', () => {
+    // The targets of Markdown links are relative, and have their own rules above.
+    expect(findInFiles((text) => findDeadReferences(text.replace(/\]\([^)\s]+\)/g, ']')))).toEqual([]);
+  });
+
+  it('cites no decision by a number', () => {
+    expect(findInFiles((text) => text.match(/\bdecisions?[\s*/]+\d{4}\b|\[0\d{3}\]\(/gi) ?? [])).toEqual([]);
   });
 });
 

@@ -101,8 +101,7 @@ it.skipIf(!isInstalled('etcd'))(
     const [ours, theirs] = sides;
     const prng = new Prng(SEED);
     const calls = new RandomCalls(prng);
-    // etcd 3.4 can miss the first event of a watch from a compaction's revision:
-    // findings/etcd-watch-misses-a-compacted-deletion.sh.
+    // etcd 3.4 can miss the first event of a watch from a compaction's revision, if that event is a deletion.
     const avoidsCompactions = execFileSync('etcd', ['--version']).includes('Version: 3.4');
     const compactions = new Set<unknown>();
     const compare = async (path: string, request: object) => {

@@ -107,8 +107,7 @@ export function openSandbox(options: SandboxOptions): Sandbox & { close(): void 
         }
       };
       // Keep `run` in a separate variable. If a function literal is assigned directly to a property, V8 allocates it in
-      // the old generation, and the closure would keep the whole batch in memory until the next major GC. See
-      // findings/v8-pretenures-assigned-functions.sh.
+      // the old generation, and the closure would keep the whole batch in memory until the next major GC.
       entry.run = run;
       const { exit } = process;
       process.exit = refuseExit;

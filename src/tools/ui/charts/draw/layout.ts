@@ -211,7 +211,10 @@ function isDone({ id }: StateModel, done: ReadonlyMap<string, Scene>): boolean {
   return [...done.values()].some(({ rects }) => rects.has(id));
 }
 
-/** Whether each arrow reaches its target. The library can lose a part of a wrapped arrow that skips states. */
+/**
+ * Whether each arrow reaches its target. The library can lose a part of a wrapped arrow that skips states.
+ * See test/project/workarounds/libraries.test.ts.
+ */
 function isConnected({ arrows, lines, rects }: Scene): boolean {
   const touches = (point: Point | undefined, id: string) =>
     point !== undefined && overlap({ x: point.x - 1, y: point.y - 1, width: 2, height: 2 }, rects.get(id)!);
