@@ -77,8 +77,9 @@ const SHARED = {
   ...COMMON,
   // Files share their process. Otherwise each would load and compile the same modules again.
   isolate: false,
-  // Node imports the modules itself. Vite's runner calls a getter at each use of an import: see decision 0062.
-  // Coverage needs that runner, because it can only map code that Vite has transformed.
+  // Node imports the modules itself. Vite's runner calls a getter at each use of an import: see
+  // docs/testing.md#where-the-tests-are. Coverage needs that runner, because it can only map code that Vite has
+  // transformed.
   experimental: { viteModuleRunner: process.argv.includes('--coverage'), nodeLoader: false },
   setupFiles: ['test/support/typescript.mjs', ...COMMON.setupFiles],
 };

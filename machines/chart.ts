@@ -45,7 +45,8 @@ type Guard<TContext, TEvent> = (args: { context: TContext; event: TEvent }) => b
  * then throws, because it means that the chart is wrong.
  *
  * The result is an ordinary XState action or guard. It also exposes the pure function as `pureUpdate`, `pureEffects` or
- * `pureGuard`. The accelerator, which replays XState's steps, calls that directly (decision 0009).
+ * `pureGuard`. The accelerator, which replays XState's steps, calls that directly
+ * (docs/architecture.md#why-charts-are-accelerated).
  */
 export function chartActions<TContext, TEvent extends EventObject, TEffect extends EventObject>() {
   type EventTypes = readonly TEvent['type'][];

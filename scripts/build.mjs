@@ -1,5 +1,5 @@
 // Builds dist/: the executable, the modules of the libraries and commands, the pages, the types, and the client package.
-// See docs/decisions/0002-dependencies.md.
+// See docs/dependencies.md#why-dependencies-are-not-bundled.
 import { spawnSync } from 'node:child_process';
 import { createHash } from 'node:crypto';
 import {

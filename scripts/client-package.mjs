@@ -1,5 +1,5 @@
 // Writes the package actorum-client into a folder: `actorum/client` without the dependencies of the server.
-// Usage: node scripts/client-package.mjs FOLDER. See docs/decisions/0002-dependencies.md.
+// Usage: node scripts/client-package.mjs FOLDER. See docs/dependencies.md#why-dependencies-are-not-bundled.
 import { spawnSync } from 'node:child_process';
 import { copyFileSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';

@@ -34,7 +34,10 @@ export function toSitePath(file) {
 
 /** Turns the paths of guides in help texts and docstrings into links. */
 export function linkGuides(text) {
-  return text.replace(/docs\/[\w/-]+\.md/g, (path) => `[${path}](/${toSitePath(path)})`);
+  return text.replace(
+    /(docs\/[\w/-]+\.md)(#[\w-]+)?/g,
+    (reference, path, anchor = '') => `[${reference}](/${toSitePath(path)}${anchor})`,
+  );
 }
 
 /** Shows a source file that a guide links to, or the names in a folder. */

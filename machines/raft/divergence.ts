@@ -6,7 +6,7 @@ import { lastIndex, termAt } from './log.ts';
  * This file detects a leader whose log contradicts this node's. Raft rules that out (paper section 5.4), but only if no
  * voter forgets its log. After a voter has returned with an old copy of its disk, this node may have the only copy of
  * acknowledged writes. So it must neither follow that leader nor give up its log: it stops
- * (docs/decisions/0029-recovering-nodes.md).
+ * (docs/raft.md#recovering-nodes).
  */
 
 type Follower = Pick<RaftContext, 'term' | 'log' | 'commitIndex'>;

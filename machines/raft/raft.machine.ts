@@ -6,7 +6,7 @@ import { raftActions, raftGuards } from './raft.actions.ts';
 /**
  * Raft as a statechart. It follows Ongaro and Ousterhout's paper ("In Search of an Understandable Consensus
  * Algorithm", extended version), with PreVote, CheckQuorum, ReadIndex and leadership transfer from Ongaro's thesis.
- * docs/raft-differences.md lists where it differs from the paper, and why. Three differences shape this chart:
+ * docs/raft.md lists where it differs from the paper, and why. Three differences shape this chart:
  *
  * - A node handles all events that arrive together as one turn. The leader sends the results at the end
  *   (`turn.ended`), one batch for each follower.

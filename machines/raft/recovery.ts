@@ -20,7 +20,7 @@ import { copyProgress, createProgress } from './progress.ts';
  * Such a node is *recovering*. It does not vote, and the leader does not count it towards any quorum. When the leader
  * learns of the loss, it appends a no-op. It readmits the node once the other members have committed this entry, and
  * the node has it. From then on no candidate can win with a vote that the node has forgotten, because one of the other
- * voters has the entry, and refuses (docs/decisions/0029-recovering-nodes.md).
+ * voters has the entry, and refuses (docs/raft.md#recovering-nodes).
  */
 
 type ContextPatch = Partial<RaftContext>;

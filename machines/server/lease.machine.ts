@@ -6,7 +6,8 @@ import type { ErrorOutcome } from '../operations.ts';
 /**
  * A lease deletes its keys unless a client renews it in time. Grants, revocations and expiries go through the Raft log.
  * Most renewals do not: the leader keeps them in its memory, after a majority has confirmed that it leads. Three rules
- * keep a lease that was renewed only in memory from expiring early (decision 0097):
+ * keep a lease that was renewed only in memory from expiring early
+ * (docs/storage.md#why-lease-renewals-stay-out-of-the-log):
  *
  * 1. The log entry of an expiry carries the due time from the leader's memory, so every replica checks against it.
  * 2. The leader does not renew an overdue lease in memory, because its expiry may be in the log already.

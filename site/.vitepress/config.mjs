@@ -2,7 +2,7 @@ import { readFileSync } from 'node:fs';
 import { join, posix } from 'node:path';
 import { slug } from 'github-slugger';
 import { defineConfig } from 'vitepress';
-import { PAGES } from '../pages.mjs';
+import { PAGES, toSitePath } from '../pages.mjs';
 
 const readPage = (path) => readFileSync(join(PAGES, path), 'utf8');
 
@@ -21,7 +21,7 @@ function createItem(text, link) {
 
 /** The sidebar follows docs/README.md, so that the repository and the site share one table of contents. */
 function createSidebar() {
-  const [, ...sections] = readPage('docs/index.md').split(/^## /m);
+  const [, ...sections] = readPage(toSitePath('docs/README.md')).split(/^## /m);
   const groups = sections.map((section) => ({
     text: section.split('\n')[0],
     collapsed: false,

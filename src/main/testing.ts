@@ -3,10 +3,10 @@
  *
  * - `startTestNode` runs your actors on a virtual clock: docs/test-your-actors.md.
  * - `scenario` describes durable actors for `actorum check` and `sim`: docs/test-your-actors.md.
- * - `protocol` makes your chart the node of a distributed protocol: docs/write-a-protocol.md.
+ * - `protocol` makes your chart the node of a distributed protocol: docs/first-protocol.md.
  * - `startTestCluster` runs a protocol under faults that your test scripts: docs/protocol-reference.md.
  * - `simulate` runs a protocol under random faults: docs/protocol-reference.md.
- * - `startSearch` searches a protocol in stages: docs/grade-a-lab.md.
+ * - `startSearch` searches a protocol in stages: docs/check-a-protocol.md#grade-a-lab.
  * - `pathsOf` generates tests from one machine: docs/test-your-machines.md.
  * - `checkLinearizability` and the other checkers verify recorded histories: docs/test-a-cluster.md.
  *

@@ -5,7 +5,7 @@ import type { Serving } from './running-node.ts';
 
 /**
  * Runs a Raft node, and restarts it within this process whenever it has discarded its state to make room for a snapshot
- * (decision 0018). Nothing in memory then refers to the old state.
+ * (docs/raft.md#snapshots). Nothing in memory then refers to the old state.
  * @param start starts the node from its directory. It logs the reason for a result of null
  * @returns a node that stands for the latest start; null if the first one has failed
  */

@@ -14,7 +14,8 @@ import { type Envelope, partition, RaftNetwork } from '../support/raft-network.t
  * node returned an overwritten value.
  *
  * Cause: only an `append.response` said that its sender was recovering. A forwarded read, an operator's request and the
- * response to a snapshot counted as well. So did late copies of votes and of vote requests (decision 0029).
+ * response to a snapshot counted as well. So did late copies of votes and of vote requests
+ * (docs/raft.md#recovering-nodes).
  */
 
 const IDS = ['a', 'b', 'c'];

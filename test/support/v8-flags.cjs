@@ -1,4 +1,4 @@
-// Every Node process of the tests loads this file first: see decision 0062.
+// Every Node process of the tests loads this file first: see docs/testing.md#where-the-tests-are.
 // Test processes, commands and nodes optimize later and inline nothing, so the compiler has less work. They collect
 // garbage on one thread, in a young generation that grows at once, and do not shrink their heap.
 // Later versions of V8 have other flags.

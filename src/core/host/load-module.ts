@@ -140,7 +140,7 @@ function hintFor(error: unknown, message: string): string {
   if (/^ERR_/.test(Object(error).code) || NEEDS_OTHER_FORMAT.test(message))
     return orOtherLoader('correct the module');
   return NEEDS_BROWSER.test(message)
-    ? 'the module needs a browser, but must run in Node: see docs/charts.md'
+    ? 'the module needs a browser, but must run in Node: see docs/visualize.md#draw-any-xstate-machine'
     : 'correct the module';
 }
 

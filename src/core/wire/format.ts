@@ -4,7 +4,7 @@ import { invariant } from '../../../machines/assert.ts';
 /**
  * The newest format that this release reads and writes. One number covers all that another release may have to read:
  * data directories, rows and functions in PostgreSQL, and messages between nodes. Backups and exports have versions of
- * their own. Decision 0080 explains how to change it.
+ * their own. docs/storage.md#change-a-released-format explains how to change it.
  */
 export const FORMAT = 25;
 /**

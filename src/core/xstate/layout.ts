@@ -153,7 +153,7 @@ export function withContext<S extends AnyMachineSnapshot>(snapshot: S, context: 
 /**
  * Keeps some types of events out of the cache of transitions, in this state and its descendants. Each state caches its
  * transitions for every type for ever, so types that contain the id of a child would fill the memory.
- * See test/project/workarounds/xstate.test.ts.
+ * See test/project/xstate-workarounds.test.ts.
  */
 export function bypassCache(state: AnyStateNode, types: RegExp): void {
   const next = Reflect.get(state, 'next');

@@ -54,7 +54,7 @@ function parseStatus(text: string): string {
 
 const BASE = command(
   'actors',
-  'Lists, inspects, repairs and deletes the actors of a running cluster. See docs/runbook.md for common tasks.',
+  'Lists, inspects, repairs and deletes the actors of a running cluster. See docs/operate.md for common tasks.',
 )
   .usage('<action> [type] [id] --via <url> [options]')
   .argument('[words...]')

@@ -217,6 +217,6 @@ ${name} is now the only member of a new cluster. Next:
   1. Start ${name} as before, with --data-dir ${directory}
   2. Move the data directories of all other nodes away. The new cluster ignores nodes that still use them.
   3. Start the other nodes. actorum serve: replace --cluster by --join URL.
-     actorum node: use --join, and add them with a change_members request (docs/membership.md)
+     actorum node: use --join, and add them with a change_members request (docs/deploy.md#members)
 `;
 }

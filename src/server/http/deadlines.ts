@@ -4,7 +4,10 @@ import { monotonicMs } from '../../core/host/clock.ts';
 import { TransientMap } from '../../core/util/transient-map.ts';
 import { malformed } from '../util/http-error.ts';
 
-/** How a client says how long it waits, and how it learns that the node is still working for it. See decision 0112. */
+/**
+ * How a client says how long it waits, and how it learns that the node is still working for it. See
+ * docs/client.md#why-nodes-refuse-and-callers-queue.
+ */
 
 const ARRIVED_MS = Symbol('arrived');
 const CLIENT = Symbol('client');

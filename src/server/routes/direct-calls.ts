@@ -3,7 +3,10 @@ import type { Ticket } from '../../client/window.ts';
 import { monotonicMs, sleep } from '../../core/host/clock.ts';
 import { HttpError, unavailable } from '../util/http-error.ts';
 
-/** How a call from the application's own code waits in the window of its embedded node. See decision 0142. */
+/**
+ * How a call from the application's own code waits in the window of its embedded node. See
+ * docs/client.md#why-nodes-refuse-and-callers-queue.
+ */
 
 /** Submits a call, and repeats it after each overload for as long as other calls complete. */
 export type SubmitInOrder = <T>(submit: () => Promise<T>) => Promise<T>;

@@ -46,7 +46,7 @@ function getProcessRegistry(): Registry {
   collectDefaultMetrics({ register: processRegistry });
   // Remove these default gauges: promtool rejects them, because the suffix `_total` is reserved for counters. The
   // gauges without that suffix report the same counts, broken down by type.
-  // See test/project/workarounds/libraries.test.ts.
+  // See test/project/library-workarounds.test.ts.
   for (const what of ['handles', 'requests', 'resources'])
     processRegistry.removeSingleMetric(`nodejs_active_${what}_total`);
   return processRegistry;

@@ -13,7 +13,8 @@ import { unavailable } from '../util/http-error.ts';
 const UNREAD_LIMIT_BYTES = 4 * 1024 * 1024;
 
 /**
- * Adds `GET /trace`, which streams a live trace of this node to `actorum inspect`. See docs/trace.md for the format.
+ * Adds `GET /trace`, which streams a live trace of this node to `actorum inspect`. See
+ * docs/visualize.md#live-view-and-traces for the format.
  * @param members returns the names of the cluster's nodes
  */
 export function addTraceRoute(

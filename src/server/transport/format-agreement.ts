@@ -11,8 +11,8 @@ export type FormatAgreementDependencies = {
 const GUIDE = '(docs/upgrades.md)';
 
 /**
- * Lets connected nodes agree on the cluster format (decision 0080). A node announces its format on each connection
- * before it sends a message in that format. The receiver adopts the format, or closes the connection.
+ * Lets connected nodes agree on the cluster format (docs/storage.md#formats). A node announces its format on each
+ * connection before it sends a message in that format. The receiver adopts the format, or closes the connection.
  */
 export class FormatAgreement {
   readonly #deps: FormatAgreementDependencies;

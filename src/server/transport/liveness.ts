@@ -6,8 +6,9 @@ import type { PeerIdentity } from './handshake.ts';
 import type { Credentials } from './sockets.ts';
 
 /**
- * Tells a blocked node from a failed one (decision 0098). A garbage collection or a slow read can block the event loop
- * for longer than an election timeout. A second thread then reports to the peers that the node is alive.
+ * Tells a blocked node from a failed one (docs/architecture.md#why-long-work-runs-in-slices). A garbage collection or a
+ * slow read can block the event loop for longer than an election timeout. A second thread then reports to the peers
+ * that the node is alive.
  */
 
 /** The connected peers, and how to authenticate to them. */

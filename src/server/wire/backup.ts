@@ -5,7 +5,7 @@ import type { EncodedRow, EncodedStep } from './actor-encoding.ts';
 
 /**
  * The version of the backups that this release writes. It does not follow the cluster format, although it began as that
- * number. Decision 0080 explains how to change it.
+ * number. docs/storage.md#change-backups-or-exports explains how to change it.
  */
 export const BACKUP_VERSION = 18;
 /** This never rises: every later release restores these backups. */

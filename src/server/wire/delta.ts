@@ -5,7 +5,7 @@ import type { ActorRow, DeltaPiece, RowDelta, TextDelta } from './actor-changes.
 /**
  * Deltas between the texts of an actor. As in VCDIFF (RFC 3284), a delta builds the new text from ranges of the old one
  * and from literal text. Offsets count UTF-16 code units, and no piece ends within a surrogate pair.
- * docs/decisions/0064-deltas.md has the reasons.
+ * docs/storage.md#why-actors-are-stored-as-deltas has the reasons.
  */
 
 /** A text up to this length gets no delta. */

@@ -103,7 +103,10 @@ export type ActorOperation = Idempotent &
     readonly ifIndex?: number;
     /** The span of the request, as in W3C Trace Context. */
     readonly traceparent?: string;
-    /** The id of the client. Callers take turns, and requests without an id count as one caller. See decision 0112. */
+    /**
+     * The id of the client. Callers take turns, and requests without an id count as one caller. See
+     * docs/client.md#why-nodes-refuse-and-callers-queue.
+     */
     readonly caller?: string;
     /** A hash of the event or input as the caller gave it. If set, it decides whether a request repeats an earlier one. */
     readonly payloadHash?: number;

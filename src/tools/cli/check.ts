@@ -74,7 +74,7 @@ const BOUNDED = verdictCommand(
   'check',
   `Explores every order of events, messages, timers and results in a few durable actors, in your own protocol, or in one of Actorum's. If a property can be violated, it prints a counterexample.
 
-The file exports a scenario (docs/test-your-actors.md) or a protocol (docs/write-a-protocol.md). In place of a file, you can name one of Actorum's protocols: ${inWords(PROTOCOLS.map(({ name }) => name))}. A property that no search could have violated is reported as "not exercised".
+The file exports a scenario (docs/test-your-actors.md) or a protocol (docs/first-protocol.md). In place of a file, you can name one of Actorum's protocols: ${inWords(PROTOCOLS.map(({ name }) => name))}. A property that no search could have violated is reported as "not exercised".
 
 Your protocol is checked in rounds with more and more timeouts and crashes, for up to ${ROUNDS_SECONDS} s. --timeouts and --crashes fix their bound in every round. With both, there is one search, which has no time limit by default.`,
 ).usage('<file | protocol> [options]');

@@ -56,7 +56,7 @@ const count = integer(1, 2 ** 31 - 1);
 
 const NODE = moduleCommand(
   'node',
-  'Runs one node of a cluster. It reads and writes Maelstrom messages on stdin and stdout, one JSON object per line, and logs to stderr. With a file, it runs the protocol that the file exports (docs/write-a-protocol.md).',
+  'Runs one node of a cluster. It reads and writes Maelstrom messages on stdin and stdout, one JSON object per line, and logs to stderr. With a file, it runs the protocol that the file exports (docs/first-protocol.md).',
 )
   .option(
     '--workload <name>',

@@ -79,7 +79,7 @@ class PlaySession {
 
   async begin(first: ManualTrace | undefined): Promise<void> {
     const trace = first ?? (await this.#ask('record', []));
-    if (typeof trace === 'string') throw new UsageError(trace, 'see docs/write-a-protocol.md');
+    if (typeof trace === 'string') throw new UsageError(trace, 'see docs/first-protocol.md');
     this.#shown = trace;
     this.#chosen = trace.steps;
   }

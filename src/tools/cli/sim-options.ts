@@ -14,7 +14,7 @@ const SIM = clusterCommand(
   'sim',
   `Simulates a cluster in virtual time with random faults, and checks its guarantees. The seed chooses the load, latency and faults that you leave out. The same options reproduce a run exactly.
 
-The file exports a protocol (docs/write-a-protocol.md) or durable actors (docs/test-your-actors.md). Without a file, the nodes are Actorum's own.`,
+The file exports a protocol (docs/first-protocol.md) or durable actors (docs/test-your-actors.md). Without a file, the nodes are Actorum's own.`,
 )
   .option('--shrink', 'shrink a failed run also with --json')
   .option('--no-shrink', 'show a failed run as it happened, without searching for a shorter one')
@@ -27,7 +27,10 @@ The file exports a protocol (docs/write-a-protocol.md) or durable actors (docs/t
   .option('--fault-times <list>', 'inject faults only at these times, as a shrunk run lists them')
   .optionsGroup(INTERNAL)
   .option('--bug <name>', `plant a bug in Raft: ${inWords(BUG_NAMES)}`)
-  .option('--moves <list>', 'playground moves to replay, such as 900:kill:n1,1500:start:n1 (docs/play.md)')
+  .option(
+    '--moves <list>',
+    'playground moves to replay, such as 900:kill:n1,1500:start:n1 (docs/visualize.md#the-playground)',
+  )
   .addHelpText('after', fullHelpList('Faults:', ALL_FAULTS.map(faultHelp)))
   .addHelpText(
     'after',

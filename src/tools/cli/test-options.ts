@@ -57,7 +57,7 @@ const share = (text: string) => (text === 'total' ? 1 : number(0, 1)(text));
 
 const TEST = clusterCommand(
   'test',
-  `Starts a cluster of processes, routes their messages, injects faults, and checks what clients observed. The nodes run the protocol that the file exports (docs/write-a-protocol.md), the program of --bin, or else Actorum.
+  `Starts a cluster of processes, routes their messages, injects faults, and checks what clients observed. The nodes run the protocol that the file exports (docs/first-protocol.md), the program of --bin, or else Actorum.
 
 It has the options and defaults of "maelstrom test": five nodes with a client each, 5 ops/s for 60 s, and no latency or faults. The default workload is lin-kv. --nodes also takes names, such as a,b,c, and --rate also takes "max".`,
 )

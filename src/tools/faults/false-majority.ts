@@ -2,7 +2,8 @@ import type { DirectedLink, Fault, FaultyCluster, FaultyNode, InjectedFault } fr
 
 /**
  * A leader is paused and cut off, so the others elect a successor. One of these voters then loses its disk, and reaches
- * only the old leader's side. That side now has most of the nodes, but must decide nothing (decision 0029).
+ * only the old leader's side. That side now has most of the nodes, but must decide nothing
+ * (docs/raft.md#recovering-nodes).
  *
  * `pause`, `partition` and `lost-disk` can do the same, but hardly ever meet in this order.
  */

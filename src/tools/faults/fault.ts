@@ -261,13 +261,13 @@ export type FaultyCluster = {
   mayMaintain?(): boolean;
   /**
    * Whether every node has stored an entry of the log. Before that, a node that has lost its disk can start another
-   * cluster together with the nodes that have stored nothing yet (decision 0029).
+   * cluster together with the nodes that have stored nothing yet (docs/raft.md#recovering-nodes).
    */
   isBootstrapped(): boolean;
   /**
    * Whether the other nodes have everything that an old copy of this node's disk would lack: each majority with the
    * node includes another node that has all of its entries. Otherwise acknowledged writes may be lost, and no node can
-   * detect it (decision 0029).
+   * detect it (docs/raft.md#recovering-nodes).
    */
   canMakeUpFor(node: FaultyNode): boolean;
   /** The members according to the leader, and the nodes that could join; null without a leader or during a change. */

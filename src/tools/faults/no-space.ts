@@ -3,7 +3,8 @@ import { killed } from './kill.ts';
 
 /**
  * A node is down long enough to need a snapshot, and its disk is too small for that snapshot beside its old state. So
- * the node discards that state (decision 0018). Its disk stays that small, and any number of nodes can have such a disk.
+ * the node discards that state (docs/raft.md#snapshots). Its disk stays that small, and any number of nodes can have
+ * such a disk.
  */
 export const noSpace: Fault<null> = {
   name: 'no-space',

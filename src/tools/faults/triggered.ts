@@ -5,8 +5,9 @@ import { duplicate } from './messages.ts';
 import { partition } from './partition.ts';
 
 /**
- * Faults that a node triggers by sending a message (decision 0133). A bug of a failover needs several faults at certain
- * steps of the protocol, which random times rarely hit. Measure any change with `npm run bench -- bugs`.
+ * Faults that a node triggers by sending a message (docs/testing.md#faults-that-follow-messages). A bug of a failover
+ * needs several faults at certain steps of the protocol, which random times rarely hit. Measure any change with
+ * `npm run bench -- bugs`.
  */
 
 const SHARED = {

@@ -8,7 +8,7 @@ import { show } from './json.ts';
  *
  * edn-data 1.2.2 accepts wrong brackets and a key without a value. It joins the tokens around a comment that directly
  * follows the first, takes the character `\;` for syntax, and rounds large integers
- * (test/project/workarounds/libraries.test.ts). So it sees only checked and rewritten text.
+ * (test/project/library-workarounds.test.ts). So it sees only checked and rewritten text.
  */
 
 export type HistoryRecord = { readonly fields: { readonly [name: string]: Json }; readonly line: number };

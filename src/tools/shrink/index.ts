@@ -41,7 +41,8 @@ export type ShrinkOptions = {
 };
 
 /**
- * Repeats a failed run of a protocol, shrinks it, and lists its steps (decision 0136). The same options give the same result.
+ * Repeats a failed run of a protocol, shrinks it, and lists its steps (docs/check-a-protocol.md#why). The same options
+ * give the same result.
  * @param failure that of the run
  */
 export function shrinkFailure(

@@ -1,4 +1,4 @@
-/** The space that a follower frees while it receives a snapshot: see decision 0018. */
+/** The space that a follower frees while it receives a snapshot: see docs/raft.md#snapshots. */
 
 import { expect, it } from 'vitest';
 import type { Checkpoint, StateItem } from '../../../machines/raft/types.ts';

@@ -45,7 +45,7 @@ export function partAfter(before: Snapshot, event: RaftEvent, after: RaftContext
     case 'election.timeout':
       if (part === 'follower.following') return 'follower.waiting';
       if (part.startsWith('leader')) return part;
-      // Decision 0029: the first election waits for all voters until its timeout.
+      // docs/raft.md#recovering-nodes: the first election waits for all voters until its timeout.
       if (part === 'candidate.preVote' && decides(context, granting(context.votes))) return 'candidate.vote';
       if (part !== 'follower.waiting') return 'candidate.preVote';
       if (isAlone(context)) return whoVotes(context);
@@ -188,7 +188,10 @@ function whoVotes(context: RaftContext): Part {
   return isAlone(context) ? 'leader.establishing' : 'candidate.vote';
 }
 
-/** Decision 0029: a candidate with an empty log names its incarnation, and counts only answers that repeat it. */
+/**
+ * docs/raft.md#recovering-nodes: a candidate with an empty log names its incarnation, and counts only answers that
+ * repeat it.
+ */
 export function nonceFields({ log, settings }: RaftContext): { readonly nonce?: number } {
   return log.length === 0 && settings.incarnation !== 0 ? { nonce: settings.incarnation } : {};
 }

@@ -463,8 +463,8 @@ function readsInRounds({ before, event, after, effects, from, to }: Seen): void 
   const [was, is] = [before.context.reads, after.context.reads];
   const serves = event.type === 'turn.ended' && (from === 'leader.serving' || from === 'leader.changing');
   // A node that forwards a read follows this leader. The two may already be a majority, or both majorities
-  // during joint consensus. Decision 0029: the node counts only after its first acknowledgement, and not if the
-  // read needs a round.
+  // during joint consensus. docs/raft.md#recovering-nodes: the node counts only after its first acknowledgement, and
+  // not if the read needs a round.
   const isForwarded = ({ origin, needsRound }: QueuedRead) => {
     const { settings, progress } = before.context;
     const confirming = (progress[origin.node]?.match ?? 0) > 0 ? [origin.node] : [];

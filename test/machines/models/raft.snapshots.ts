@@ -91,7 +91,10 @@ function receivesSnapshots({ before, event, after, effects, from }: Seen): void 
   assert.equal(incoming, before.context.snapshots.incoming);
 }
 
-/** Decision 0018: a node with a log drops the chunks of an earlier term, and those of a snapshot that it does not need. */
+/**
+ * docs/raft.md#snapshots: a node with a log drops the chunks of an earlier term, and those of a snapshot that it does
+ * not need.
+ */
 function isUseless(context: RaftContext): boolean {
   const { incoming } = context.snapshots;
   if (incoming === null || context.log.length === 0) return false;

@@ -1,4 +1,4 @@
-/** A follower that has no disk space for a snapshot beside its old state: see decision 0018. */
+/** A follower that has no disk space for a snapshot beside its old state: see docs/raft.md#snapshots. */
 
 import { describe, expect, it } from 'vitest';
 import type { RestoredState } from '../../../machines/raft/context.ts';

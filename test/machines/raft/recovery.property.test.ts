@@ -6,7 +6,10 @@ import { accepted, proposal, READ, write } from '../../support/messages.ts';
 import { MORE } from '../../support/more.ts';
 import { effectsOf, type RaftChart, sent, servingLeader } from '../../support/raft-chart.ts';
 
-/** Each rule of a leader that needs a majority, while followers lose their disks at any moment (decision 0029). */
+/**
+ * Each rule of a leader that needs a majority, while followers lose their disks at any moment
+ * (docs/raft.md#recovering-nodes).
+ */
 
 type Follower = {
   /** 0 until the follower has lost its disk. */

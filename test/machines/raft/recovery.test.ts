@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest';
 import { accepted, appendRequest } from '../../support/messages.ts';
 import { effectsOf, follower, position, servingLeader } from '../../support/raft-chart.ts';
 
-/** Nodes that have lost entries: see decision 0029. The model of the chart has no such nodes. */
+/** Nodes that have lost entries: see docs/raft.md#recovering-nodes. The model of the chart has no such nodes. */
 
 describe('a follower that has lost entries', () => {
   /** The leader says that this follower once had five entries. Its log is empty. */

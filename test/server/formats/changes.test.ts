@@ -9,7 +9,7 @@ import { goldenPath, hashMigrations, listVersions, readManifest } from './golden
 import { listShapes, recordMessages } from './messages.ts';
 import { readReleases } from './released.ts';
 
-const ADVICE = `format ${FORMAT} has changed. If it is released, raise FORMAT (decision 0080). Then: npm run fixtures`;
+const ADVICE = `format ${FORMAT} has changed. If it is released, raise FORMAT (docs/storage.md#change-a-released-format). Then: npm run fixtures`;
 
 const readLines = (format: number, file: string) =>
   readFileSync(goldenPath(format, file), 'utf8').trimEnd().split('\n');

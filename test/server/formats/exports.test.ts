@@ -30,7 +30,8 @@ it.each(listVersions(1, EXPORT_VERSION))(
 );
 
 it('the newest version of exports has not changed', async () => {
-  const advice = 'raise EXPORT_VERSION, and BACKUP_VERSION if values are encoded differently (decision 0080)';
+  const advice =
+    'raise EXPORT_VERSION, and BACKUP_VERSION if values are encoded differently (docs/storage.md#change-backups-or-exports)';
   expect(await exportSample(), advice).toBe(readExport(EXPORT_VERSION));
 });
 

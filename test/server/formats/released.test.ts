@@ -9,7 +9,7 @@ import { CHECKSUMS, FOLDER, findBrokenFiles, RELEASES, readReleases } from './re
 
 it('the golden files of all releases are unchanged', () => {
   const advice =
-    'restore these files from Git. A change to a released format needs a higher FORMAT (decision 0080)';
+    'restore these files from Git. A change to a released format needs a higher FORMAT (docs/storage.md#change-a-released-format)';
   expect(findBrokenFiles('.'), advice).toEqual([]);
 });
 

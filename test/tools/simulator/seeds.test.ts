@@ -50,7 +50,8 @@ describe('a simulated cluster keeps every property', () => {
   });
 
   it('although a node returns with an old copy of its disk', () => {
-    // The copy once lacked acknowledged writes that only a node without contact knew of: see decision 0029.
+    // The copy once lacked acknowledged writes that only a node without contact knew of: see
+    // docs/raft.md#recovering-nodes.
     const nemesis = readNemesis(
       'kill@0.1,partition:one-way@1,duplicate:0.2,reorder:0.2,bad-link:lossy@0.5,io-error:sync@0.3,clock-skew:20@1,' +
         'lost-disk:old-copy@0.5',

@@ -4,7 +4,7 @@ import type { ProtocolDefinition } from './definition.ts';
 
 /**
  * This module lets `sim` and `check` run a user's charts through the accelerator, which records each kind of step that
- * XState takes, and from then on replays it (decision 0009).
+ * XState takes, and from then on replays it (docs/architecture.md#why-charts-are-accelerated).
  */
 
 /** Matches the events with which XState reports a child's result, error or snapshot. Their types contain its id. */

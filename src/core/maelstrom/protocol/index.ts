@@ -1,6 +1,6 @@
 /**
  * Makes an XState machine the node of a distributed protocol. The same module then works with `actorum node`, `test`,
- * `sim`, `check` and `charts`. See docs/write-a-protocol.md.
+ * `sim`, `check` and `charts`. See docs/first-protocol.md.
  *
  * @example
  * const node = setup({ types: nodeTypes<'echo'>() }).createMachine({

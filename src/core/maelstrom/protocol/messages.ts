@@ -119,7 +119,10 @@ export type RegisterRequest<Extra = object> =
 /** A version vector: the number of writes of each client or node. */
 export type VersionVector = Readonly<Record<string, number>>;
 
-/** The requests that the clients of each workload send, with the replies that they expect. See docs/workloads.md. */
+/**
+ * The requests that the clients of each workload send, with the replies that they expect. See
+ * docs/test-a-cluster.md#workloads.
+ */
 export type Requests = {
   echo: RequestEvent<'echo', { echo: Json }, { echo: Json }>;
   'unique-ids': RequestEvent<'generate', object, { id: Json }>;

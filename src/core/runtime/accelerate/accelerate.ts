@@ -18,7 +18,7 @@ const DEFAULT_LIMIT = 10_000;
 /**
  * Returns a copy of the machine whose `transition` is several times faster: it records the steps of XState and
  * replays them. Everything else is XState's own code, and the snapshots are the same.
- * Only steps with a scope of `createScope` are replayed. See docs/decisions/0009-accelerate.md.
+ * Only steps with a scope of `createScope` are replayed. See docs/architecture.md#why-charts-are-accelerated.
  *
  * @throws CannotAccelerate when the machine uses a feature that cannot be replayed exactly; the message names the
  * place

@@ -17,8 +17,8 @@ type StoredRecord = readonly [key: Key, value: Buffer];
 type Location = Buffer | OverflowReference;
 
 /**
- * Searches an LMDB database in verified copies of its pages (decision 0017). LMDB's own cursors trust each page, and
- * would skip the records that a corrupt one hides. Each method throws `StorageError` for a corrupt page.
+ * Searches an LMDB database in verified copies of its pages (docs/storage.md#lmdb). LMDB's own cursors trust each page,
+ * and would skip the records that a corrupt one hides. Each method throws `StorageError` for a corrupt page.
  */
 export class LmdbReader {
   readonly #file: LmdbFile;

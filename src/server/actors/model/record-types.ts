@@ -53,7 +53,7 @@ export type ChildRecord = MachineRecord & {
   readonly parent?: string | undefined;
   /**
    * The property name of this child in its parent's `snapshot.children`. Omitted if the parent no longer lists it, as
-   * when another child without an id has replaced it (test/project/workarounds/xstate.test.ts).
+   * when another child without an id has replaced it (test/project/xstate-workarounds.test.ts).
    */
   readonly slot?: string | undefined;
   /** The name used to look up the child's actor logic. See `ActorTypes.findLogic`. */
@@ -135,7 +135,7 @@ export type TimerRecord = {
   readonly to?: readonly string[] | undefined;
   /**
    * Set if a newer timer has reused this timer's id. As in XState, both fire, but only the newer one can be cancelled.
-   * See test/project/workarounds/xstate.test.ts.
+   * See test/project/xstate-workarounds.test.ts.
    */
   readonly isShadowed?: true;
 };

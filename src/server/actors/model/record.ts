@@ -27,7 +27,7 @@ import { type Codec, decodePlain, type Part, type Refs } from './values.ts';
 
 /**
  * This file defines the storage format of an actor. If you change it so that earlier builds cannot read it, add a new
- * `FORMAT` in `src/core/wire/format.ts` (decision 0080).
+ * `FORMAT` in `src/core/wire/format.ts` (docs/storage.md#formats).
  */
 
 export type * from './record-types.ts';

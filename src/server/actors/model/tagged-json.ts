@@ -9,7 +9,8 @@ import type { Types } from '../../../client/wire/rich-json.ts';
  *     {"at":"|~D|2027-01-31T00:00:00.000Z","ids":[|"~S",|1,2],"point":{|"~":"Point",|"x":1}}
  *
  * Without its tabs, the text is the tagged JSON. Without its marks, it is the plain JSON that clients and SQL see. No mark
- * depends on its position, so a local change of a value is a local change of the text. Decision 0069 has the reasons.
+ * depends on its position, so a local change of a value is a local change of the text.
+ * docs/actors/machines.md#why-tagged-json has the reasons.
  */
 
 /** Begins every tag. A string or a field name that begins with it gets `TAG.escape`. */

@@ -131,7 +131,7 @@ const FEW_CHILDREN = 16;
 /**
  * Stops the children of a machine that has just finished. XState would do so next, but it copies `snapshot.children`
  * for each child, which takes two seconds for 1,000 of them. So it gets one child at a time here, and then sees none.
- * See test/project/workarounds/xstate.test.ts.
+ * See test/project/xstate-workarounds.test.ts.
  */
 function stopChildrenOneByOne(actor: Actor, snapshot: Snapshot): void {
   const scope = scopeOf(actor);
@@ -333,7 +333,7 @@ export function saveHistory(snapshot: Snapshot): MachineRecord['history'] {
 /**
  * Returns the ids of the active states in entry order, or undefined if that order need not be stored. The order matters
  * because XState tries the `always` transitions of parallel regions in it, and the first one wins a conflict.
- * See test/project/workarounds/xstate.test.ts.
+ * See test/project/xstate-workarounds.test.ts.
  */
 export function saveOrder(snapshot: Snapshot): MachineRecord['order'] {
   const nodes = activeNodes(snapshot);

@@ -14,7 +14,7 @@ type Fields = { [name: string]: unknown };
 type ChildSlot = string | number;
 type ChildLists = { readonly listed: [slot: string, Actor][]; readonly unlisted: Actor[] };
 
-/** The version of the exports that this release writes. Every later release imports them (decision 0080). */
+/** The version of the exports that this release writes. Every later release imports them (docs/storage.md#formats). */
 export const EXPORT_VERSION = 1;
 
 /** The maximum size of an import. */

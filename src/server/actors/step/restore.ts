@@ -481,7 +481,7 @@ function isSpawnedInline({ src, isInvoked }: ChildRecord): boolean {
  * Validates a state value supplied by an operator. XState itself accepts many invalid values, such as two active
  * sibling states or a history state.
  * @returns the value with its parallel regions in definition order, because XState 5.33 prioritizes them by key order
- *   (test/project/workarounds/xstate.test.ts)
+ *   (test/project/xstate-workarounds.test.ts)
  */
 export function checkValue(node: AnyStateNode, value: unknown): unknown {
   const isObject = typeof value === 'object' && value !== null && !Array.isArray(value);

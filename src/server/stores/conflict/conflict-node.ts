@@ -68,7 +68,10 @@ const CLIENT = 'application';
 const DISK_CHECK_MS = 1000;
 /** A disk hangs if one sync outlasts this many checks. Unlike a duration, a count ignores pauses of the process. */
 const MAX_CHECKS_PER_SYNC = 5;
-/** The heap that keys may take before the node refuses new ones from clients, and from peers (decision 0126). */
+/**
+ * The heap that keys may take before the node refuses new ones from clients, and from peers
+ * (docs/conflict-store.md#a-full-node).
+ */
 const MAX_KEY_BYTES = { clients: HEAP_LIMIT_BYTES / 4, peers: (3 * HEAP_LIMIT_BYTES) / 8 } as const;
 const POLL_MS = 20;
 /** A context with more actors names no earlier incarnations, so that it stays within the limits of a request. */

@@ -50,7 +50,7 @@ export class Host {
         super({ ...next(), connectionTimeoutMillis });
         enforce(this, config);
         // Close the socket on error. The driver leaks it after client-side errors, such as a missing password.
-        // See test/project/workarounds/libraries.test.ts.
+        // See test/project/library-workarounds.test.ts.
         this.connection.once('error', () => this.connection.stream.destroy());
       }
     }

@@ -18,7 +18,10 @@ const SETTINGS = `set search_path = $schema, pg_temp set lock_timeout = '2s'
 /** In the SQL files, `$settings` stands for `SETTINGS`. There and in all other SQL, `$schema` stands for the schema name. */
 const TEXTS = MIGRATION_TEXTS.map((sql) => sql.replaceAll('$settings', SETTINGS));
 
-/** The SQL of each change of the tables, in order. Workers of the previous release keep running after it (decision 0080). */
+/**
+ * The SQL of each change of the tables, in order. Workers of the previous release keep running after it
+ * (docs/storage.md#formats).
+ */
 export const MIGRATIONS: readonly string[] = TEXTS.slice(0, -1);
 /** The SQL that creates or replaces all functions and views. */
 export const FUNCTIONS: string = TEXTS.at(-1)!;

@@ -27,7 +27,7 @@ const URL_HINT =
 /**
  * Parses a PostgreSQL connection URL by libpq's rules. The `pg` driver's own parsing ignores most TLS environment
  * variables, interprets `sslmode` differently, and can connect to the wrong database (see
- * test/project/workarounds/libraries.test.ts).
+ * test/project/library-workarounds.test.ts).
  * @param option the option name to use in error messages. Errors never include the URL, which may contain a password
  * @returns the configs of each host, in the order of the URL
  * @throws UsageError if the URL is malformed or has unsupported parameters

@@ -10,9 +10,9 @@ const INIT_MS = 8000;
 const POLL_MS = 50;
 
 /**
- * Stops a node with an empty log from bootstrapping a cluster until an operator runs `admin init` (decision 0029). Such
- * a node cannot tell a first start from a lost data directory. To block elections, this class drops the responses to
- * the node's pre-votes, which Raft treats as lost messages.
+ * Stops a node with an empty log from bootstrapping a cluster until an operator runs `admin init`
+ * (docs/raft.md#recovering-nodes). Such a node cannot tell a first start from a lost data directory. To block
+ * elections, this class drops the responses to the node's pre-votes, which Raft treats as lost messages.
  */
 export class Bootstrap {
   readonly #replica: RaftReplica;

@@ -6,7 +6,8 @@ import type { ServedReplica } from './state/served-state.ts';
 
 /**
  * Derives the cluster's limits of disk space from the health reports of its members. Each limit is the highest that a
- * quorum of voters allows, so one full disk does not stop the cluster (decision 0100). Raft's safety depends on none.
+ * quorum of voters allows, so one full disk does not stop the cluster (docs/durability.md#a-full-disk). Raft's
+ * safety depends on none.
  */
 export class QuorumSpace {
   readonly #id: string;

@@ -38,7 +38,7 @@ export type NodeStatus = {
   readonly isRestoring: boolean;
   /** Why the node may not serve reads without asking the leader; null if it may. */
   readonly readObstacle: ReadObstacle | null;
-  /** True while the node may not vote, because it may have lost log entries (decision 0029). */
+  /** True while the node may not vote, because it may have lost log entries (docs/raft.md#recovering-nodes). */
   readonly isRecovering: boolean;
   /** The progress of a node that applies its log again after a start; otherwise null. */
   readonly replay: ReplayProgress | null;

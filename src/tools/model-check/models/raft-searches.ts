@@ -387,7 +387,8 @@ function planSearch(limits: RaftLimits): Omit<RaftSearch, 'name'> {
   const goals = [GOALS.leader];
   if (limits.writes > 0) goals.push(GOALS.write);
   if (limits.reads > 0) goals.push(GOALS.read);
-  // Before all nodes have the first entry, a node without its disk can start a second cluster (decision 0029).
+  // Before all nodes have the first entry, a node without its disk can start a second cluster
+  // (docs/raft.md#recovering-nodes).
   return { limits, goals, prelude: limits['lost-disks'] > 0 ? [first] : [] };
 }
 

@@ -199,7 +199,7 @@ export function formatResult(
         `${headline} ${cost}`,
         ...growing.map((text) => `  ${text}`),
         ...(conclusion.advice === null ? [] : [`Hint: ${conclusion.advice}.`]),
-        'If a value keeps growing, see "If the check does not finish" in docs/protocol-reference.md.\n',
+        'If a value keeps growing, see "If the check does not finish" in docs/check-a-protocol.md.\n',
         premises,
       ].join('\n');
   }

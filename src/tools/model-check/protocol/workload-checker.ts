@@ -298,7 +298,7 @@ export class WorkloadChecker {
       if (!(error instanceof HistoryError)) throw error;
       throw new UsageError(
         `"requests" does not fit the workload ${name}: ${error.message}`,
-        'see docs/workloads.md',
+        'see docs/test-a-cluster.md#workloads',
       );
     }
   }

@@ -178,7 +178,10 @@ export class ConflictStoreRun extends SimulatedRun<StoreStats> implements Cluste
     this.#forget([...this.#unreplicated]);
   }
 
-  /** In mode lww, a last write of a lost disk may return after its deletion, with a warning (decision 0066). */
+  /**
+   * In mode lww, a last write of a lost disk may return after its deletion, with a warning
+   * (docs/conflict-store.md#maintenance).
+   */
   #excuseReturnedWrites(): void {
     const replica = this.#survivors[0]?.node?.storeReplica;
     const isUndone = ({ key, ts }: Acknowledged) => {

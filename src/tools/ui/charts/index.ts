@@ -1,6 +1,6 @@
 /**
  * Draws XState machines as SVG, without a browser or a network, so that a test can compare a committed drawing with its
- * machine. docs/charts.md shows how.
+ * machine. docs/visualize.md#draw-any-xstate-machine shows how.
  * @module actorum/charts
  */
 

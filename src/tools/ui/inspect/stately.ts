@@ -210,7 +210,7 @@ class Translator {
   readonly #inspector = createInspector(
     { send: (event) => this.#messages.push(JSON.stringify(event)) },
     {
-      // The library drops the `parentId` that it is given (test/project/workarounds/libraries.test.ts).
+      // The library drops the `parentId` that it is given (test/project/library-workarounds.test.ts).
       serialize: (event) =>
         event.type === '@xstate.actor'
           ? { ...event, definition: this.#definition, parentId: parentOf(event.sessionId) }

@@ -213,7 +213,7 @@ function isDone({ id }: StateModel, done: ReadonlyMap<string, Scene>): boolean {
 
 /**
  * Whether each arrow reaches its target. The library can lose a part of a wrapped arrow that skips states.
- * See test/project/workarounds/libraries.test.ts.
+ * See test/project/library-workarounds.test.ts.
  */
 function isConnected({ arrows, lines, rects }: Scene): boolean {
   const touches = (point: Point | undefined, id: string) =>

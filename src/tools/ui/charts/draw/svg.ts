@@ -166,7 +166,7 @@ function lineOf({ spans, width }: TextLine, x: number, y: number, anchor: 'start
 /**
  * Gives each piece of each line its own position and width. resvg ignores the `textLength` of a line that has pieces, so
  * a wide font would leave its box. The SVG format keeps whole lines, which browsers set better.
- * See test/project/workarounds/libraries.test.ts.
+ * See test/project/library-workarounds.test.ts.
  */
 export function withFittedSpans(svg: string): string {
   const line = /<text x="([^"]*)" y="([^"]*)"( text-anchor="end")? textLength="([^"]*)" [^>]*>(.*?)<\/text>/g;

@@ -3,7 +3,7 @@ import type { Story } from './story.ts';
 
 const RESTART = ['kill:n2', 'start:n2'];
 
-/** Persistent state (paper figure 2), and decision 0003. */
+/** Persistent state (paper figure 2), and docs/raft.md#persist-first. */
 export const vote: Story = {
   id: 'vote',
   name: 'Lost vote',
