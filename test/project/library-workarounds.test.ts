@@ -4,6 +4,7 @@ import { Resvg } from '@resvg/resvg-js';
 import { createInspector } from '@statelyai/inspect';
 import { parseEDNString } from 'edn-data';
 import elk from 'elkjs/lib/elk.bundled.js';
+import type { ElkNode } from 'elkjs/lib/elk-api.js';
 import pg from 'pg';
 import { collectDefaultMetrics, Registry } from 'prom-client';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
@@ -101,7 +102,7 @@ it('elkjs, in src/tools/ui/charts/draw/layout.ts, lets a wrapped edge with a lab
       targets: [to],
       labels: hasLabels ? [{ text: 'x', width: 40, height: 16 }] : [],
     });
-    const { children, edges } = await new elk.default().layout({
+    const { children, edges } = await new elk.default().layout<ElkNode>({
       id: 'root',
       layoutOptions: { 'elk.algorithm': 'layered', 'elk.layered.wrapping.strategy': 'MULTI_EDGE' },
       children: ids.map((id) => ({ id, width: 90, height: 30 })),
