@@ -3,7 +3,7 @@ import { innerFrames, truncated } from '../../core/util/format.ts';
 import { inWords } from '../../core/util/usage.ts';
 import { dataText, isExample, listUnusedExamples } from './events.ts';
 import type { Exploration } from './exploration.ts';
-import { nameOf } from './found-path.ts';
+import { listWaits, nameOf } from './found-path.ts';
 import { type Gaps, toKey } from './gaps.ts';
 import { isOpen } from './runner.ts';
 import { type Failure, MAX_TIMERS_PER_EVENT, type Search } from './search.ts';
@@ -71,7 +71,7 @@ function shorten(items: readonly string[]): readonly string[] {
     : items;
 }
 
-function formatFailure(search: Search, { text, step, cause }: Failure): string {
+function formatFailure(search: Search, { text, step, cause, atMs }: Failure): string {
   const message = truncated(
     text.replace(/^.*Unable to evaluate guard '(.*?) \(transition.*\n/, 'The guard of "$1" throws: '),
     500,
@@ -86,7 +86,7 @@ function formatFailure(search: Search, { text, step, cause }: Failure): string {
   const doubt = step.via?.from.missing.length
     ? '\nThis path has read missing data, which may be the cause.'
     : '';
-  return `${message}\nafter: ${nameOf(search.model, step)}${end}${place ? `\nthrown ${place}` : ''}${doubt}`;
+  return `${message}\nafter: ${nameOf(search.model, step, listWaits(step, atMs))}${end}${place ? `\nthrown ${place}` : ''}${doubt}`;
 }
 
 function formatMutation(mutated: readonly string[]): string {

@@ -175,12 +175,32 @@ function toAbstractState(state: AnyMachineSnapshot): AbstractState<AnyStateMachi
   };
 }
 
+/**
+ * The times of the events and results that must wait, so that a failure can read the clocks as it did.
+ *
+ * @param atMs when the failure itself has read a clock
+ */
+export function listWaits(last: Move | Visit, atMs: number | undefined): Map<Move, number> {
+  const moves = listMoves(last);
+  const visits = moves.filter((move) => 'state' in move);
+  if (atMs === undefined && visits.every(({ state }) => pendingOf(state).last.readingMs === undefined))
+    return new Map();
+  const end = atMs === undefined ? [] : [{ via: 'state' in last ? null : last.via, atMs }];
+  const { timesMs, isExact } = schedule([...visits, ...end]);
+  const hasWaited = ({ via }: Move, index: number) =>
+    isExact && via !== null && timerOf(via.event) === undefined && timesMs[index]! > timesMs[index - 1]!;
+  return new Map(moves.flatMap((move, index) => (hasWaited(move, index) ? [[move, timesMs[index]!]] : [])));
+}
+
 /** A path in words, such as `pay, after 10 s`. */
-export function nameOf(model: AnyModel, last: Move | Visit): string {
+export function nameOf(model: AnyModel, last: Move | Visit, waits?: ReadonlyMap<Move, number>): string {
   const [start, ...moves] = listMoves(last);
   const omitted = moves.splice(MAX_NAMED_EVENTS / 2, moves.length - MAX_NAMED_EVENTS).length;
   const assumptionsOf = (move: Move | Visit) => formatAssumptions('assumes' in move ? move.assumes : []);
-  const names = moves.map((move) => nameEvent(model, move.via!) + formatWait(move) + assumptionsOf(move));
+  const names = moves.map(
+    (move) =>
+      nameEvent(model, move.via!) + (formatTime(waits?.get(move)) || formatWait(move)) + assumptionsOf(move),
+  );
   if (omitted > 0) names.splice(MAX_NAMED_EVENTS / 2, 0, `… ${formatNumber(omitted)} more …`);
   if (assumptionsOf(start!) !== '') names.unshift(`the start${assumptionsOf(start!)}`);
   const { inputs = [] } = model;

@@ -1,6 +1,6 @@
 import type { AnyMachineSnapshot } from 'xstate';
 import { pendingOf, timerOf } from './pending.ts';
-import type { Visit } from './visit.ts';
+import type { Move, Visit } from './visit.ts';
 
 /**
  * Chooses the time of each step of a path, so that its timers fire in its order. The conditions are difference
@@ -24,8 +24,11 @@ export function listRunningTimers(state: AnyMachineSnapshot): string[] {
   return state.status === 'active' ? pendingOf(state).timers.running.map(({ id }) => id) : [];
 }
 
+/** A moment after the last visit at which a clock is read: by a step that throws, or without `via` by an invariant. */
+export type Reading = { readonly via: Move['via']; readonly atMs: number };
+
 /** @param visits the start of a path, and its steps */
-export function schedule(visits: readonly Visit[]): Schedule {
+export function schedule(visits: readonly (Visit | Reading)[]): Schedule {
   const constraints = listConstraints(visits);
   const relax = (timesMs: number[], { earlier, later, gapMs }: Constraint) => {
     const isBroken = timesMs[later]! < timesMs[earlier]! + gapMs;
@@ -41,12 +44,13 @@ export function schedule(visits: readonly Visit[]): Schedule {
   return { timesMs, isExact: false };
 }
 
-function listConstraints(visits: readonly Visit[]): Constraint[] {
+function listConstraints(visits: readonly (Visit | Reading)[]): Constraint[] {
   const constraints: Constraint[] = [];
   /** In the order of their starts, in which a clock fires those of one millisecond. */
   let running = new Map<string, StartedTimer>();
   let previous = running;
-  for (const [step, { via, state }] of visits.entries()) {
+  for (const [step, visit] of visits.entries()) {
+    const { via } = visit;
     const precede = (timer: StartedTimer, marginMs: number) =>
       constraints.push({ earlier: step, later: timer.step, gapMs: marginMs - timer.delayMs });
     const fired = (via?.isLate ? previous : running).get(timerOf(via?.event) ?? '');
@@ -62,14 +66,15 @@ function listConstraints(visits: readonly Visit[]): Constraint[] {
       precede(timer, (fired === undefined ? timer.delayMs > 0 : isOlder) ? 1 : 0);
     }
     if (via?.isLate) continue;
-    const { readingMs } = pendingOf(state).last;
+    const readingMs = 'state' in visit ? pendingOf(visit.state).last.readingMs : visit.atMs;
     if (readingMs !== undefined)
       constraints.push(
         { earlier: 0, later: step, gapMs: readingMs },
         { earlier: step, later: 0, gapMs: -readingMs },
       );
+    if (!('state' in visit)) break;
     previous = running;
-    running = advance(running, state, step);
+    running = advance(running, visit.state, step);
     const next = visits[step + 1]?.via;
     const endsTick = fired !== undefined && (next?.isLate || !running.has(timerOf(next?.event) ?? ''));
     if (endsTick) for (const timer of running.values()) precede(timer, 1);

@@ -25,7 +25,13 @@ import { listMoves, type Move, type Visit } from './visit.ts';
 type AnyModel = PartialModel<AnyStateMachine>;
 
 /** A fault of the machine, and the shortest path to it. */
-export type Failure = { readonly text: string; readonly step: Move | Visit; readonly cause?: unknown };
+export type Failure = {
+  readonly text: string;
+  readonly step: Move | Visit;
+  readonly cause?: unknown;
+  /** The time since the start at which the step or the invariant has read a clock. */
+  readonly atMs?: number | undefined;
+};
 
 /** The end of a path, and the goals that no earlier path has reached. */
 export type PathEnd = { readonly visit: Visit; readonly goals: readonly string[] };
@@ -232,6 +238,7 @@ export class Search {
           failures.set(key, {
             text: `A step throws${formatTime(trace.atMs)}: ${messageOf(cause)}`,
             step: move,
+            atMs: trace.atMs,
             cause,
           });
         return [];
@@ -285,7 +292,12 @@ export class Search {
       this.dependsOnTime ||= samples[0]!.atMs !== undefined;
       const { result, atMs } = samples.find((sample) => sample.result !== null) ?? {};
       if (result)
-        this.failures.set(subject, { ...result, text: `${subject} ${result.text}${formatTime(atMs)}`, step });
+        this.failures.set(subject, {
+          ...result,
+          text: `${subject} ${result.text}${formatTime(atMs)}`,
+          step,
+          atMs,
+        });
     }
     for (const one of missing) if (!this.missing.has(one)) this.missing.set(one, step);
   }
@@ -341,7 +353,15 @@ export class Search {
 
 /** Whether a path has arrived in `toState`. */
 export function isTarget({ toState }: AnyModel, { state, timing }: Visit): boolean {
-  return toState !== undefined && timing === 'settled' && Boolean(toState(state));
+  if (toState === undefined || timing !== 'settled') return false;
+  return Boolean(withFixedReadings(() => toState(state), refuseClock));
+}
+
+/** A path ends with a step, and a state lasts for a span of time. */
+function refuseClock(): never {
+  throw new TypeError(
+    'toState reads a clock, but may depend only on the state; to find the time at which a condition holds, give its opposite in `invariants`',
+  );
 }
 
 function follow(from: Visit, event: AnyEventObject, possible: readonly AnyEventObject[]): Move {

@@ -87,7 +87,7 @@ describe.each([
     const invariants = { fresh: ({ context }: Args) => !context.isStale };
     expect(pathsOf({ machine: createWriter(999), invariants }).unreached).toEqual([]);
     expect(() => pathsOf({ machine: createWriter(1200), invariants })).toThrow(
-      'take, save, after 300 ms at 1 s',
+      'take, save at 700 ms, after 300 ms at 1 s',
     );
   });
 
@@ -302,5 +302,36 @@ it('the system has an actor until it ends', () => {
   expect(endsOf({ machine, errors: { job: [] } })).toEqual({
     'go, leave': 'busy',
     'go, job done, leave': 'left',
+  });
+});
+
+describe('a failure about time names the waits of earlier steps', () => {
+  const isValid = ({ context }: Args) => Date.now() < context.until;
+  const createLease = (held: object) =>
+    create({
+      context: () => ({ until: Date.now() + 3000 }),
+      initial: 'asking',
+      states: {
+        asking: { on: { grant: 'held' }, after: { 500: 'free' } },
+        held: { after: { 2800: 'free' }, ...held },
+        free: {},
+      },
+    });
+
+  it('for an invariant', () => {
+    const invariants = { valid: (state: AnyMachineSnapshot) => !state.matches('held') || isValid(state) };
+    expect(() => pathsOf({ machine: createLease({}), invariants })).toThrow(
+      'does not hold at 3 s\nafter: grant at 201 ms\n',
+    );
+  });
+
+  it('for a step that throws', () => {
+    const actions = assign((args: Args) => {
+      if (!isValid(args)) throw new Error('expired');
+      return {};
+    });
+    expect(() => pathsOf(createLease({ on: { use: { actions } } }))).toThrow(
+      'expired\nafter: grant at 201 ms, use at 3 s\n',
+    );
   });
 });

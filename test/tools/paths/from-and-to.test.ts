@@ -104,3 +104,9 @@ it('refuses a start that it cannot copy', () => {
   );
   expect(() => pathsOf({ machine: wizard, fromState: inForm, inputs: [1] })).toThrow('fromState and inputs');
 });
+
+it('refuses a `toState` that reads a clock', () => {
+  expect(() => pathsOf({ machine: wizard, toState: () => performance.now() > 1000 })).toThrow(
+    'toState reads a clock',
+  );
+});
