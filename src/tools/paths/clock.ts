@@ -20,8 +20,25 @@ const MAX_TIMES = 12;
 /** The time that is being tried, and the span within which the clock was read. */
 let trial: { readonly atMs?: number | undefined; span?: Span } = {};
 
+/** How often a function outside any step has read a clock, and got the time of the start. */
+let startReadings = 0;
+
+function readStart(): number {
+  startReadings += 1;
+  return 0;
+}
+
+/** Calls a function outside any step, and says whether another time of a span would change the description of its result. */
+export function runAtStart<T>(run: () => T, getSpan: () => Span, describe: (result: T) => string) {
+  const before = startReadings;
+  const result = run();
+  const runInSpan = () => withFixedReadings(run, () => chooseTime(getSpan()));
+  const samples = startReadings === before ? [] : tryTimes(runInSpan, describe);
+  return { result, dependsOnTime: samples.some((sample) => describe(sample.result) !== describe(result)) };
+}
+
 /** Calls a function while the clocks stand still, at a time since the start. Its random numbers come from the seed. */
-export function withFixedReadings<T>(run: () => T, readMs = () => 0, seed = () => 0): T {
+export function withFixedReadings<T>(run: () => T, readMs = readStart, seed = () => 0): T {
   const draw = createSeededReadings(0, seed);
   return withReadings((source) => {
     if (source === 'performance.now()') return readMs();

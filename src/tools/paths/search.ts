@@ -1,7 +1,7 @@
 import type { AnyEventObject, AnyMachineSnapshot, AnyStateMachine } from 'xstate';
 import { messageOf } from '../../core/util/format.ts';
 import { listChildren } from './children.ts';
-import { chooseTime, formatTime, tryTimes, withFixedReadings } from './clock.ts';
+import { chooseTime, formatTime, runAtStart, tryTimes, withFixedReadings } from './clock.ts';
 import { isExample, isPromise, listAbandoned } from './events.ts';
 import { addNew, Goals } from './goals.ts';
 import {
@@ -61,6 +61,8 @@ const MAX_VISITS_WITH_CHILDREN = 10;
 export const MAX_TIMERS_PER_EVENT = 2;
 /** Ends a loop of timers without a delay. */
 const MAX_TIMERS_PER_TICK = 100;
+const TIME_IN_EVENTS =
+  'the time in the function `events` (return an event at all times, and let a guard decide)';
 
 /** A breadth-first search of a model. The constructor runs it. */
 export class Search {
@@ -152,9 +154,19 @@ export class Search {
       for (const { id, name } of listChildren(from.state)) this.actorNames.add(id).add(name);
       if (isTarget(this.model, from)) continue;
       const isFirstVisit = from.timing === 'settled' && this.#isFirstAtPlace(from, '');
-      const possible = this.#runner.eventsIn(from.state);
+      const possible = this.#listEvents(from);
       for (const event of possible) this.#take(follow(from, event, possible), isFirstVisit);
     }
+  }
+
+  #listEvents(visit: Visit): readonly AnyEventObject[] {
+    const { result, dependsOnTime } = runAtStart(
+      () => this.#runner.eventsIn(visit.state),
+      () => pendingOf(visit.state).timers.beforeDue().span,
+      (events) => events.map(({ type }) => type).join(),
+    );
+    if (dependsOnTime && !this.missing.has(TIME_IN_EVENTS)) this.missing.set(TIME_IN_EVENTS, visit);
+    return result;
   }
 
   #isFirstAtPlace(visit: Visit, purpose: string): boolean {

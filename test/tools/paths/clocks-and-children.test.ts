@@ -335,3 +335,24 @@ describe('a failure about time names the waits of earlier steps', () => {
     );
   });
 });
+
+it('the time is missing data if it decides what a function in `events` returns', () => {
+  const machine = create({
+    context: () => ({ since: Date.now(), isLate: false }),
+    on: {
+      use: {
+        guard: ({ context }: Args) => Date.now() - context.since > 500,
+        actions: assign({ isLate: true }),
+      },
+    },
+  });
+  const invariants = { early: ({ context }: Args) => !context.isLate };
+  const use = { type: 'use' };
+  const check = (events: (state: AnyMachineSnapshot) => (typeof use)[]) => () =>
+    pathsOf({ machine, events, invariants });
+  expect(check((state) => (state.can(use) ? [use] : []))).toThrow('the time in the function `events`');
+  expect(check(() => [use])).toThrow('"early" does not hold');
+  expect(
+    pathsOf({ machine, events: () => [{ ...use, at: Date.now() }], maxStates: 20 }).report,
+  ).not.toContain('events');
+});
