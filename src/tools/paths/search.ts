@@ -1,7 +1,7 @@
 import type { AnyEventObject, AnyMachineSnapshot, AnyStateMachine } from 'xstate';
 import { messageOf } from '../../core/util/format.ts';
 import { listChildren } from './children.ts';
-import { chooseTime, formatTime, tryTimes, withFixedReadings } from './clock.ts';
+import { chooseTime, formatTime, runAtStart, tryTimes, withFixedReadings } from './clock.ts';
 import { isExample, isPromise, listAbandoned } from './events.ts';
 import { addNew, Goals } from './goals.ts';
 import {
@@ -25,7 +25,13 @@ import { listMoves, type Move, type Visit } from './visit.ts';
 type AnyModel = PartialModel<AnyStateMachine>;
 
 /** A fault of the machine, and the shortest path to it. */
-export type Failure = { readonly text: string; readonly step: Move | Visit; readonly cause?: unknown };
+export type Failure = {
+  readonly text: string;
+  readonly step: Move | Visit;
+  readonly cause?: unknown;
+  /** The time since the start at which the step or the invariant has read a clock. */
+  readonly atMs?: number | undefined;
+};
 
 /** The end of a path, and the goals that no earlier path has reached. */
 export type PathEnd = { readonly visit: Visit; readonly goals: readonly string[] };
@@ -55,6 +61,8 @@ const MAX_VISITS_WITH_CHILDREN = 10;
 export const MAX_TIMERS_PER_EVENT = 2;
 /** Ends a loop of timers without a delay. */
 const MAX_TIMERS_PER_TICK = 100;
+const TIME_IN_EVENTS =
+  'the time in the function `events` (return an event at all times, and let a guard decide)';
 
 /** A breadth-first search of a model. The constructor runs it. */
 export class Search {
@@ -146,9 +154,19 @@ export class Search {
       for (const { id, name } of listChildren(from.state)) this.actorNames.add(id).add(name);
       if (isTarget(this.model, from)) continue;
       const isFirstVisit = from.timing === 'settled' && this.#isFirstAtPlace(from, '');
-      const possible = this.#runner.eventsIn(from.state);
+      const possible = this.#listEvents(from);
       for (const event of possible) this.#take(follow(from, event, possible), isFirstVisit);
     }
+  }
+
+  #listEvents(visit: Visit): readonly AnyEventObject[] {
+    const { result, dependsOnTime } = runAtStart(
+      () => this.#runner.eventsIn(visit.state),
+      () => pendingOf(visit.state).timers.beforeDue().span,
+      (events) => events.map(({ type }) => type).join(),
+    );
+    if (dependsOnTime && !this.missing.has(TIME_IN_EVENTS)) this.missing.set(TIME_IN_EVENTS, visit);
+    return result;
   }
 
   #isFirstAtPlace(visit: Visit, purpose: string): boolean {
@@ -232,6 +250,7 @@ export class Search {
           failures.set(key, {
             text: `A step throws${formatTime(trace.atMs)}: ${messageOf(cause)}`,
             step: move,
+            atMs: trace.atMs,
             cause,
           });
         return [];
@@ -285,7 +304,12 @@ export class Search {
       this.dependsOnTime ||= samples[0]!.atMs !== undefined;
       const { result, atMs } = samples.find((sample) => sample.result !== null) ?? {};
       if (result)
-        this.failures.set(subject, { ...result, text: `${subject} ${result.text}${formatTime(atMs)}`, step });
+        this.failures.set(subject, {
+          ...result,
+          text: `${subject} ${result.text}${formatTime(atMs)}`,
+          step,
+          atMs,
+        });
     }
     for (const one of missing) if (!this.missing.has(one)) this.missing.set(one, step);
   }
@@ -341,7 +365,15 @@ export class Search {
 
 /** Whether a path has arrived in `toState`. */
 export function isTarget({ toState }: AnyModel, { state, timing }: Visit): boolean {
-  return toState !== undefined && timing === 'settled' && Boolean(toState(state));
+  if (toState === undefined || timing !== 'settled') return false;
+  return Boolean(withFixedReadings(() => toState(state), refuseClock));
+}
+
+/** A path ends with a step, and a state lasts for a span of time. */
+function refuseClock(): never {
+  throw new TypeError(
+    'toState reads a clock, but may depend only on the state; to find the time at which a condition holds, give its opposite in `invariants`',
+  );
 }
 
 function follow(from: Visit, event: AnyEventObject, possible: readonly AnyEventObject[]): Move {

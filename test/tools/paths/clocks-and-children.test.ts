@@ -87,7 +87,7 @@ describe.each([
     const invariants = { fresh: ({ context }: Args) => !context.isStale };
     expect(pathsOf({ machine: createWriter(999), invariants }).unreached).toEqual([]);
     expect(() => pathsOf({ machine: createWriter(1200), invariants })).toThrow(
-      'take, save, after 300 ms at 1 s',
+      'take, save at 700 ms, after 300 ms at 1 s',
     );
   });
 
@@ -303,4 +303,56 @@ it('the system has an actor until it ends', () => {
     'go, leave': 'busy',
     'go, job done, leave': 'left',
   });
+});
+
+describe('a failure about time names the waits of earlier steps', () => {
+  const isValid = ({ context }: Args) => Date.now() < context.until;
+  const createLease = (held: object) =>
+    create({
+      context: () => ({ until: Date.now() + 3000 }),
+      initial: 'asking',
+      states: {
+        asking: { on: { grant: 'held' }, after: { 500: 'free' } },
+        held: { after: { 2800: 'free' }, ...held },
+        free: {},
+      },
+    });
+
+  it('for an invariant', () => {
+    const invariants = { valid: (state: AnyMachineSnapshot) => !state.matches('held') || isValid(state) };
+    expect(() => pathsOf({ machine: createLease({}), invariants })).toThrow(
+      'does not hold at 3 s\nafter: grant at 201 ms\n',
+    );
+  });
+
+  it('for a step that throws', () => {
+    const actions = assign((args: Args) => {
+      if (!isValid(args)) throw new Error('expired');
+      return {};
+    });
+    expect(() => pathsOf(createLease({ on: { use: { actions } } }))).toThrow(
+      'expired\nafter: grant at 201 ms, use at 3 s\n',
+    );
+  });
+});
+
+it('the time is missing data if it decides what a function in `events` returns', () => {
+  const machine = create({
+    context: () => ({ since: Date.now(), isLate: false }),
+    on: {
+      use: {
+        guard: ({ context }: Args) => Date.now() - context.since > 500,
+        actions: assign({ isLate: true }),
+      },
+    },
+  });
+  const invariants = { early: ({ context }: Args) => !context.isLate };
+  const use = { type: 'use' };
+  const check = (events: (state: AnyMachineSnapshot) => (typeof use)[]) => () =>
+    pathsOf({ machine, events, invariants });
+  expect(check((state) => (state.can(use) ? [use] : []))).toThrow('the time in the function `events`');
+  expect(check(() => [use])).toThrow('"early" does not hold');
+  expect(
+    pathsOf({ machine, events: () => [{ ...use, at: Date.now() }], maxStates: 20 }).report,
+  ).not.toContain('events');
 });
