@@ -1,4 +1,4 @@
-// npm run bench -- check: `actorum check` on a running chart, beside Spin on a model with the same states.
+// npm run bench -- check: `actorum check` on a running chart, beside Spin on a model of the same protocol.
 // It needs Spin, gcc and GNU time. Spin's compilation is not counted.
 import { execFileSync } from 'node:child_process';
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
@@ -74,10 +74,12 @@ const rows = MODELS.flatMap((model) => {
     pathOf(`check/${file}.mjs`),
     '--nodes',
     `${nodes}`,
+    // Rounds count each node's timeouts, so they can have more states than Spin. The time is that of all rounds.
+    ...['--crashes', '0', '--seconds', '3600'],
     '--json',
   ];
   return [
-    measure(model, 'Actorum', [process.execPath, ...check], /"verdict":"holds","states":(\d+)/),
+    measure(model, 'Actorum', [process.execPath, ...check], /"verdict":"holds".*?"states":(\d+)/),
     measure(
       model,
       'Spin',
