@@ -8,6 +8,10 @@ import { partition } from './partition.ts';
  * Faults that a node triggers by sending a message (docs/testing.md#faults-that-follow-messages). A bug of a failover
  * needs several faults at certain steps of the protocol, which random times rarely hit. Measure any change with
  * `npm run bench -- bugs`.
+ *
+ * Partitions thus change between the rounds of a protocol (Drăgoi et al., "Testing Consensus Implementations Using
+ * Communication Closure", 2020). The rounds are inferred from the timing and the receivers of messages, so no fault knows
+ * the name of a state, or of any message but Maelstrom's `error`.
  */
 
 const SHARED = {
