@@ -114,7 +114,8 @@ function findPaths(machine: AnyStateMachine, all: boolean, onCutOff: () => void)
 /** `MACHINES=5000` runs a campaign. */
 const MACHINES = Number(process.env.MACHINES ?? 100 * MORE);
 
-it('a started actor agrees with every step of every real path', { timeout: 1500 * MACHINES }, () => {
+// The test is synchronous, so a timeout could only fail it afterwards, on a busy machine.
+it('a started actor agrees with every step of every real path', { timeout: 0 }, () => {
   const counts = { real: 0, abstract: 0, withChild: 0, withWait: 0, cutOff: 0 };
   const tapes = fc.uint8Array({ minLength: 100, maxLength: 500, size: 'max' });
   const property = fc.property(fc.noBias(tapes), fc.integer({ min: 0, max: 9 }), (bytes, mode) => {
