@@ -210,7 +210,7 @@ describe('web pages', () => {
     for (const accept of ['*/*', 'text/event-stream'])
       expect((await raw('/actors/zod/none', 'GET', { origin, accept })).headers).toMatchObject({
         ...allowed,
-        'access-control-expose-headers': expect.stringContaining('ETag, Actorum-Index'),
+        'access-control-expose-headers': expect.stringContaining('ETag, Actorum-Written, Actorum-Index'),
       });
     for (const other of [
       'http://localhost:5174',
