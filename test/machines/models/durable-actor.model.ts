@@ -65,8 +65,7 @@ const reference: Reference<Machine> = ({ isExplicit }) => {
       const runs = {
         absent:
           type === 'create' ||
-          (event.type === 'send' && event.hasInput) ||
-          (!isExplicit && (type === 'send' || type === 'message')),
+          ((event.type === 'send' || event.type === 'message') && (event.hasInput || !isExplicit)),
         active:
           [
             'send',
@@ -114,8 +113,8 @@ const reference: Reference<Machine> = ({ isExplicit }) => {
 export const durableActorTests = chartTests<Machine>({
   machine: durableActorMachine,
   // Five resting states for each input. A step begins with ten causes in active, three in paused, four in suspended, three
-  // in done, and three or two in absent.
-  worlds: [{ model, states: 2 * (5 + 10 + 3 + 4 + 3) + 3 + 2 }],
+  // in done, and three in absent.
+  worlds: [{ model, states: 2 * (5 + 10 + 3 + 4 + 3 + 3) }],
   walks: [{ model, seed: 1, count: 40, steps: 30 }],
   reference,
   equivalent: {
