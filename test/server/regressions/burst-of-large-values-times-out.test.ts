@@ -13,7 +13,7 @@ ignoreStalls();
 
 const MEGABYTE = 'x'.repeat(1_000_000);
 const BODY = { index: 1, items: [], next: null, status: 'active', value: 'idle', context: {}, emitted: [] };
-const SERVED = { status: 200, headers: { 'actorum-index': '1' }, body: BODY };
+const SERVED = { status: 200, headers: { 'actorum-index': '1', 'actorum-written': '1' }, body: BODY };
 const TIMED_OUT = { status: 504, headers: {}, body: { applied: 'unknown' } };
 const TOO_LARGE = { ...TIMED_OUT, body: { applied: 'unknown', tooLarge: true } };
 

@@ -102,6 +102,6 @@ it('examines a value once, however often `$types` names it', () => {
     ['Date', 'list', 0],
     ['Date', ['list'], '0'],
   ];
-  revive({ list: ['not a date'], $types }, { onFault: () => {} });
+  revive({ list: ['2026-01-01T25:00'], $types }, { onFault: () => {} });
   expect(parse).toHaveBeenCalledOnce();
 });
