@@ -100,14 +100,11 @@ if (SOAK)
         if (stats.fail > 0) met.add('failures');
         if (stats.termsLed > 1) met.add('changes of leader');
       }
-      // It waits until all nodes have stored an entry, and most of these runs are over by then.
-      const emptied = simulate({
-        ...drawOptions(1),
-        nodes: 3,
-        seconds: 5,
-        nemesis: readNemesis('lost-disk@1'),
-      });
-      for (const fault of Object.keys(emptied.stats.faults)) met.add(fault);
+      // These faults wait for a moment that most of these short runs do not reach.
+      for (const [faults, nodes] of Object.entries({ 'lost-disk@1': 3, 'no-space@2,kill-minority': 5 })) {
+        const { stats } = simulate({ ...drawOptions(1), nodes, seconds: 5, nemesis: readNemesis(faults) });
+        for (const fault of Object.keys(stats.faults)) met.add(fault);
+      }
       expect([...met].filter((name) => !name.endsWith('-end')).sort()).toEqual(
         [
           ...['1 nodes', '2 nodes', '3 nodes', '4 nodes', '5 nodes', 'changes of leader', 'failures', 'heal'],
