@@ -105,6 +105,7 @@ const SAMPLES: { readonly [id: string]: Partial<PartialModel<AnyStateMachine>> }
     events: [{ type: 'ASK', text: 'Where is my order?' }],
     outputs: { answer: [[{ role: 'assistant', content: 'On its way.' }]] },
   },
+  batch: { events: [{ type: 'START', files: ['a.png'] }] },
   booking: { events: [{ type: 'HOLD', seats: ['left'] }] },
   document: { events: [{ type: 'WRITE', text: 'first', token: 1 }] },
   lease: { events: [{ type: 'ACQUIRE', holder: 'ann', ms: 1000 }] },
