@@ -8,9 +8,10 @@ export function findFailure(
   protocol: ProtocolDefinition,
   runs: number,
   given: Partial<SimulationOptions> = {},
+  firstSeed = 1,
 ): string | null {
   const fixed = { protocol: summarizeProtocol(protocol) };
-  for (let seed = 1; seed <= runs; seed += 1) {
+  for (let seed = firstSeed; seed < firstSeed + runs; seed += 1) {
     const { failure } = new ProtocolRun(protocol, {
       ...optionsFor({ fixed }, seed),
       ...given,
