@@ -1,4 +1,5 @@
-import { type Json, parseJson } from '../../machines/json.ts';
+import type { Json } from '../../machines/json.ts';
+import { parseJson } from '../../machines/parse-json.ts';
 import { type Attempt, Attempts, type Send } from './attempts.ts';
 import type { ClusterNode } from './nodes.ts';
 import { after, nowMs } from './platform.ts';

@@ -1,4 +1,3 @@
-import { escapeKey } from '../../machines/json.ts';
 import type { Exchanged } from './batches.ts';
 import type { ClientConnection } from './connection.ts';
 import { Lifetime } from './lifetime.ts';
@@ -10,6 +9,7 @@ import { type ClusterRequest, EXPIRED_WRITE, HEALTH_REQUEST } from './request.ts
 import { classify, type FailedAttempt, MODE, networkFailure, type ServedReply } from './responses.ts';
 import { SessionCall } from './session-call.ts';
 import type { Placement, Ticket } from './window.ts';
+import { escapeKey } from './wire/idempotency.ts';
 
 export type CallOptions = {
   /** Cancels the operation, which then fails with the signal's reason as its `cause`. */

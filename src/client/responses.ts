@@ -1,5 +1,5 @@
 import type { Json } from '../../machines/json.ts';
-import { parseJson } from '../../machines/json.ts';
+import { parseJson } from '../../machines/parse-json.ts';
 import { parseToken, type SessionToken } from '../../machines/session/token.ts';
 import { parseDate, wallClockMs } from './platform.ts';
 import type { ClusterRequest } from './request.ts';

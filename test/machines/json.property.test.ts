@@ -1,6 +1,8 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { canonical, fromJson, type Json, jsonObject, sameJson, toJson } from '../../machines/json.ts';
+import { canonical, type Json, sameJson } from '../../machines/json.ts';
+import { jsonObject, toJson } from '../../machines/json-text.ts';
+import { fromJson } from '../../machines/parse-json.ts';
 
 // A fixed seed gives the same cases in every run.
 fc.configureGlobal({ seed: 1 });

@@ -1,4 +1,5 @@
-import { fromJson, type JsonText, TYPES_MARK } from '../../../machines/json.ts';
+import { type JsonText, TYPES_MARK } from '../../../machines/json-text.ts';
+import { fromJson } from '../../../machines/parse-json.ts';
 import { nameClass } from '../../core/util/class-name.ts';
 import {
   binaryKindOf,

@@ -1,5 +1,6 @@
 import { Observable } from 'rxjs';
-import { fromJson, type Json } from '../../../machines/json.ts';
+import type { Json } from '../../../machines/json.ts';
+import { fromJson } from '../../../machines/parse-json.ts';
 import type { RestoredState } from '../../../machines/raft/context.ts';
 import type { Entry, RaftEffect } from '../../../machines/raft/events.ts';
 import type { Checkpoint, StateItem } from '../../../machines/raft/types.ts';

@@ -1,4 +1,5 @@
-import { fromJson, type Json } from '../../../machines/json.ts';
+import type { Json } from '../../../machines/json.ts';
+import { fromJson } from '../../../machines/parse-json.ts';
 import { crc32 } from '../util/hash.ts';
 import {
   locateStrings,

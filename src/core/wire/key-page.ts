@@ -1,4 +1,5 @@
-import { fromJson, type Json } from '../../../machines/json.ts';
+import type { Json } from '../../../machines/json.ts';
+import { fromJson } from '../../../machines/parse-json.ts';
 import { type Bytes, ENCODINGS } from '../../../machines/register/values.ts';
 import { isBytes } from './key-bytes.ts';
 import { decodeKey, encodeKey, type KeyItem, valueBytesOf, valueIdOf } from './key-item.ts';

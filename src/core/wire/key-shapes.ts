@@ -1,4 +1,4 @@
-import { parseJson } from '../../../machines/json.ts';
+import { parseJson } from '../../../machines/parse-json.ts';
 import { ENCODINGS } from '../../../machines/register/values.ts';
 import { isBytes } from './key-bytes.ts';
 import { decodeKey, type KeyItem, valueBytesOf, valueIdOf } from './key-item.ts';

@@ -1,4 +1,5 @@
-import { fromJson, type Json } from '../../../machines/json.ts';
+import type { Json } from '../../../machines/json.ts';
+import { fromJson } from '../../../machines/parse-json.ts';
 import { quoted } from '../util/format.ts';
 
 export type Fields = { readonly [name: string]: unknown };

@@ -1,5 +1,7 @@
 import type { Observable } from 'rxjs';
-import { fromJson, type Json, type JsonText } from '../../../machines/json.ts';
+import type { Json } from '../../../machines/json.ts';
+import type { JsonText } from '../../../machines/json-text.ts';
+import { fromJson } from '../../../machines/parse-json.ts';
 import type {
   CountGroup,
   FilterName,

@@ -1,5 +1,5 @@
 import { once } from 'node:events';
-import { fromJson } from '../../../machines/json.ts';
+import { fromJson } from '../../../machines/parse-json.ts';
 import { REPAIR_NAMES, REPAIRS, STATUSES } from '../../../machines/server/actor-requests.ts';
 import type { ActorState, ClusterActor } from '../../client/actor.ts';
 import type { ActorFilter } from '../../client/actor-list.ts';

@@ -1,6 +1,6 @@
 import { readFileSync } from 'node:fs';
 import { MODES } from '../../../machines/conflict-store/operations.ts';
-import { fromJson } from '../../../machines/json.ts';
+import { fromJson } from '../../../machines/parse-json.ts';
 import { tuneHeap } from '../../core/host/heap.ts';
 import { onLauncherExit } from '../../core/host/launcher.ts';
 import { createLogger, LOG_FORMATS, LOG_LEVELS, type Logger } from '../../core/host/log.ts';

@@ -1,4 +1,5 @@
-import { fromJson, type Json } from '../../../machines/json.ts';
+import type { Json } from '../../../machines/json.ts';
+import { fromJson } from '../../../machines/parse-json.ts';
 import { isBinaryKind } from '../../client/wire/bytes.ts';
 import type { Types } from '../../client/wire/rich-json.ts';
 

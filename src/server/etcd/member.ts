@@ -1,6 +1,7 @@
 import { createHash } from 'node:crypto';
 import { ERROR } from '../../../machines/error-codes.ts';
-import { fromJson, type Json } from '../../../machines/json.ts';
+import type { Json } from '../../../machines/json.ts';
+import { fromJson } from '../../../machines/parse-json.ts';
 import { yieldToEventLoop } from '../../core/host/clock.ts';
 import { HEAP_LIMIT_BYTES } from '../../core/host/heap.ts';
 import { estimateSize } from '../../core/replica/raft/index.ts';

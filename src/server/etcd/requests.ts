@@ -1,6 +1,6 @@
 import { isUtf8 } from 'node:buffer';
 import { status } from '@grpc/grpc-js';
-import { parseJson } from '../../../machines/json.ts';
+import { parseJson } from '../../../machines/parse-json.ts';
 import {
   type Bytes,
   isInRange,

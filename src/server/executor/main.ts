@@ -1,7 +1,7 @@
 import { once } from 'node:events';
 import { writeSync } from 'node:fs';
 import inspector from 'node:inspector';
-import { fromJson } from '../../../machines/json.ts';
+import { fromJson } from '../../../machines/parse-json.ts';
 import { afterThisTurn, monotonicMs, NamedTimers, wallMs } from '../../core/host/clock.ts';
 import { tuneHeap } from '../../core/host/heap.ts';
 import { isUsageError } from '../../core/util/usage.ts';

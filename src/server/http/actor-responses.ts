@@ -1,14 +1,7 @@
 import type { AnyStateMachine, EventObject } from 'xstate';
-import {
-  fromJson,
-  type Json,
-  type JsonText,
-  jsonList,
-  jsonObject,
-  parseJson,
-  toJson,
-  withoutTypes,
-} from '../../../machines/json.ts';
+import type { Json } from '../../../machines/json.ts';
+import { type JsonText, jsonList, jsonObject, toJson, withoutTypes } from '../../../machines/json-text.ts';
+import { fromJson, parseJson } from '../../../machines/parse-json.ts';
 import { plainText, revive, richText } from '../../client/wire/rich-json.ts';
 import { isFields } from '../../core/wire/values.ts';
 import { CLUSTER_META, listEventTypes } from '../actors/model/actor-types.ts';

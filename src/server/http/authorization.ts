@@ -8,7 +8,7 @@ import type {
   StateValue,
 } from 'xstate';
 import { ERROR } from '../../../machines/error-codes.ts';
-import { fromJson } from '../../../machines/json.ts';
+import { fromJson } from '../../../machines/parse-json.ts';
 import type { Repair } from '../../../machines/server/actor-requests.ts';
 import type { MachineOf, Machines } from '../../client/wire/machine-types.ts';
 import { revive, richText } from '../../client/wire/rich-json.ts';

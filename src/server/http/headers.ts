@@ -1,8 +1,9 @@
 import type { IncomingMessage } from 'node:http';
 import type { FastifyRequest } from 'fastify';
-import { escapeKey, excerpt } from '../../../machines/json.ts';
+import { excerpt } from '../../../machines/json.ts';
 import type { Bytes } from '../../../machines/register/values.ts';
 import { parseEtag } from '../../client/wire/etags.ts';
+import { escapeKey } from '../../client/wire/idempotency.ts';
 import { isLeaseId } from '../../core/wire/key-shapes.ts';
 import { malformed } from '../util/http-error.ts';
 import { type IdempotencyKey, isPlainKey } from '../wire/operations.ts';

@@ -1,6 +1,8 @@
 import type { AnyEventObject } from 'xstate';
 import { ERROR } from '../../../machines/error-codes.ts';
-import { fromJson, type Json, jsonObject, toJson, withoutTypes } from '../../../machines/json.ts';
+import type { Json } from '../../../machines/json.ts';
+import { jsonObject, toJson, withoutTypes } from '../../../machines/json-text.ts';
+import { fromJson } from '../../../machines/parse-json.ts';
 import { type ActorRequest, STATUSES } from '../../../machines/server/actor-requests.ts';
 import type { SentExplanation } from '../../client/snapshots.ts';
 import type { Ticket } from '../../client/window.ts';

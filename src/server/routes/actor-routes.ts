@@ -1,7 +1,7 @@
 import type { FastifyReply, FastifyRequest } from 'fastify';
 import { ERROR } from '../../../machines/error-codes.ts';
-import type { JsonText } from '../../../machines/json.ts';
-import { toJson } from '../../../machines/json.ts';
+import type { JsonText } from '../../../machines/json-text.ts';
+import { toJson } from '../../../machines/json-text.ts';
 import { REPAIR_NAMES, REQUESTS, type Repair } from '../../../machines/server/actor-requests.ts';
 import { FILTER_NAMES, FILTERS, type FilterTexts, pickFilters } from '../../client/wire/actor-lists.ts';
 import { RICH_JSON } from '../../client/wire/rich-json.ts';

@@ -1,6 +1,6 @@
 import { pipeline } from 'node:stream/promises';
 import type { FastifyRequest } from 'fastify';
-import { parseJson } from '../../../machines/json.ts';
+import { parseJson } from '../../../machines/parse-json.ts';
 import { pause, wallMs, yieldToEventLoop } from '../../core/host/clock.ts';
 import { chooseUnusedIndex } from '../../core/replica/raft/index.ts';
 import { isCount, isFields, nestsTooDeep } from '../../core/wire/values.ts';

@@ -1,7 +1,8 @@
 import type { OutgoingHttpHeaders } from 'node:http';
 import type { FastifyReply, FastifyRequest } from 'fastify';
 import { ERROR } from '../../../machines/error-codes.ts';
-import { type JsonText, jsonList, jsonObject, parseJson, toJson } from '../../../machines/json.ts';
+import { type JsonText, jsonList, jsonObject, toJson } from '../../../machines/json-text.ts';
+import { parseJson } from '../../../machines/parse-json.ts';
 import { RICH_JSON } from '../../client/wire/rich-json.ts';
 import { NamedTimers, pause, yieldToEventLoop } from '../../core/host/clock.ts';
 import { isFields, nestsTooDeep } from '../../core/wire/values.ts';

@@ -2,7 +2,7 @@ import type { FastifyReply, FastifyRequest } from 'fastify';
 import type { VersionVector } from '../../../machines/clocks/version-vector.ts';
 import type { StoreOperation } from '../../../machines/conflict-store/operations.ts';
 import { ERROR } from '../../../machines/error-codes.ts';
-import { jsonList, jsonObject, toJson } from '../../../machines/json.ts';
+import { jsonList, jsonObject, toJson } from '../../../machines/json-text.ts';
 import { read } from '../../../machines/register/versions.ts';
 import type { ClockToken } from '../../../machines/session/token.ts';
 import { SESSION } from '../../client/wire/sessions.ts';

@@ -1,6 +1,6 @@
 import type { FastifyReply, FastifyRequest } from 'fastify';
 import { ERROR } from '../../../machines/error-codes.ts';
-import { type JsonText, toJson } from '../../../machines/json.ts';
+import { type JsonText, toJson } from '../../../machines/json-text.ts';
 import type { WriteOperation } from '../../../machines/operations.ts';
 import {
   type Bytes,

@@ -1,7 +1,8 @@
 import { createHash } from 'node:crypto';
 import type { FastifyReply, FastifyRequest } from 'fastify';
 import * as v from 'valibot';
-import { fromJson, type Json } from '../../../machines/json.ts';
+import type { Json } from '../../../machines/json.ts';
+import { fromJson } from '../../../machines/parse-json.ts';
 import {
   isSingleKey,
   type KeyRange,

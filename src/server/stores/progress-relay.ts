@@ -1,5 +1,6 @@
 import * as v from 'valibot';
-import { parseJson, toJson } from '../../../machines/json.ts';
+import { toJson } from '../../../machines/json-text.ts';
+import { parseJson } from '../../../machines/parse-json.ts';
 import { monotonicMs, wallMs } from '../../core/host/clock.ts';
 import type { Line } from '../../core/host/lines.ts';
 import { MAX_RECENT_PROGRESS, sizeOfProgress } from '../actors/actor-service.ts';

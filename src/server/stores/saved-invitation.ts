@@ -1,7 +1,7 @@
 import { readFileSync } from 'node:fs';
 import { rename, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { fromJson } from '../../../machines/json.ts';
+import { fromJson } from '../../../machines/parse-json.ts';
 import type { Invitation } from './raft/served-node.ts';
 
 /** The file in the data directory that stores the cluster name and the addresses of the cluster's nodes. */

@@ -1,5 +1,5 @@
 import type { Socket } from 'node:net';
-import { parseJson } from '../../../machines/json.ts';
+import { parseJson } from '../../../machines/parse-json.ts';
 import { createLineWriter, type LineWriter } from '../../core/host/line-writer.ts';
 import type { Line } from '../../core/host/lines.ts';
 import { LINE_LIMIT_BYTES } from '../../core/wire/receiver.ts';

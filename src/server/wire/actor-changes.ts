@@ -1,4 +1,5 @@
-import { type JsonText, lengthOf, OMITTED } from '../../../machines/json.ts';
+import { lengthOf } from '../../../machines/json.ts';
+import { type JsonText, OMITTED } from '../../../machines/json-text.ts';
 import type { ActorStatus } from '../../../machines/server/actor-requests.ts';
 import type { IdempotencyKey, Outcome } from './operations.ts';
 

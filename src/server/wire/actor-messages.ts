@@ -1,6 +1,8 @@
 import * as v from 'valibot';
-import { fromJson, type Json, withoutTypes } from '../../../machines/json.ts';
+import type { Json } from '../../../machines/json.ts';
+import { withoutTypes } from '../../../machines/json-text.ts';
 import type { Opaque } from '../../../machines/operations.ts';
+import { fromJson } from '../../../machines/parse-json.ts';
 import { INDEX, NAME } from '../../core/wire/field-schemas.ts';
 import { ADMIN_OPERATIONS, type Protocol } from '../../core/wire/messages.ts';
 import type { ActorView, ClientOperation, ClientOutcome } from './operations.ts';

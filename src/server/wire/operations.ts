@@ -1,5 +1,6 @@
 import type { StoreOperation, StoreOutcome } from '../../../machines/conflict-store/operations.ts';
-import type { Json, JsonText } from '../../../machines/json.ts';
+import type { Json } from '../../../machines/json.ts';
+import type { JsonText } from '../../../machines/json-text.ts';
 import type {
   CasOperation,
   DeleteOperation,

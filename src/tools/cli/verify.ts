@@ -1,6 +1,7 @@
 import { closeSync, fstatSync, openSync, readSync, statSync } from 'node:fs';
 import { basename } from 'node:path';
-import { type Json, parseJson } from '../../../machines/json.ts';
+import type { Json } from '../../../machines/json.ts';
+import { parseJson } from '../../../machines/parse-json.ts';
 import { monotonicMs } from '../../core/host/clock.ts';
 import { exceedsHeapShare, readOldSpaceLimit } from '../../core/host/memory.ts';
 import { counted, formatNumber } from '../../core/util/format.ts';

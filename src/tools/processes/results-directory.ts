@@ -10,7 +10,7 @@ import {
   writeFileSync,
 } from 'node:fs';
 import { join } from 'node:path';
-import { fromJson } from '../../../machines/json.ts';
+import { fromJson } from '../../../machines/parse-json.ts';
 import { makeDirectory } from '../../core/host/make-directory.ts';
 import { counted, shortened } from '../../core/util/format.ts';
 import { htmlDocument } from '../../core/util/html/document.ts';

@@ -1,5 +1,5 @@
-import { fromJson } from '../../../machines/json.ts';
 import type { JsonEvent } from '../../../machines/operations.ts';
+import { fromJson } from '../../../machines/parse-json.ts';
 import { type Readings, withInstalledGlobals, withLabelledConsole } from '../../core/host/virtual-globals.ts';
 import { ChartClient } from '../../core/maelstrom/protocol/chart-client.ts';
 import type { ProtocolDefinition, ScriptedRequest } from '../../core/maelstrom/protocol/definition.ts';

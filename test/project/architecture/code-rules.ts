@@ -119,9 +119,10 @@ export const CODE_RULES: readonly CodeRule[] = [
     rule: 'One JSON parser',
     holdsIn: everywhere,
     forbidden: /\bJSON\s*\.\s*parse\b/g,
-    instead: 'call `fromJson` of machines/json.ts, because some versions of Node confuse escaped field names',
+    instead:
+      'call `fromJson` of machines/parse-json.ts, because some versions of Node confuse escaped field names',
     except: {
-      'machines/json.ts': 'it is the parser',
+      'machines/parse-json.ts': 'it is the parser',
       'src/server/http/openapi.ts': 'it copies schemas with a reviver',
       'src/tools/histories/': 'the checkers share no code with what they check',
     },

@@ -222,7 +222,7 @@ export const IMPORT_RULES: readonly IForbiddenRuleType[] = [
     to: {
       pathNot: [
         ...CLIENT,
-        '^machines/(json|server/actor-requests|session/(session\\.machine|token))\\.ts$',
+        '^machines/(json|json-text|parse-json|server/actor-requests|session/(session\\.machine|token))\\.ts$',
         '^src/core/util/(class-name|transient-map)\\.ts$',
         packages('rxjs', 'valibot', 'xstate'),
       ],

@@ -1,5 +1,4 @@
 import { Subject } from 'rxjs';
-import { fromJson } from '../../../../machines/json.ts';
 import type {
   ClientResponse,
   NodeMessage,
@@ -7,6 +6,7 @@ import type {
   RawReply,
 } from '../../../../machines/maelstrom/events.ts';
 import type { JsonEvent } from '../../../../machines/operations.ts';
+import { fromJson } from '../../../../machines/parse-json.ts';
 import type { Readings } from '../../host/virtual-globals.ts';
 import type { NodeCore, NodeOptions, Replica } from '../../replica/replica.ts';
 import { emit } from '../../runtime/chart-actor.ts';

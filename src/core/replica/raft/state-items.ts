@@ -1,6 +1,7 @@
 import { LRUCache } from 'lru-cache';
 import { invariant } from '../../../../machines/assert.ts';
-import { fromJson, type Json } from '../../../../machines/json.ts';
+import type { Json } from '../../../../machines/json.ts';
+import { fromJson } from '../../../../machines/parse-json.ts';
 import type { StateItem } from '../../../../machines/raft/types.ts';
 import {
   type DiskFailure,

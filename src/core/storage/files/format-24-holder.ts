@@ -1,6 +1,6 @@
 import { readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { fromJson } from '../../../../machines/json.ts';
+import { fromJson } from '../../../../machines/parse-json.ts';
 
 /**
  * Releases of format 24 do not know the kernel's lock. Their holder names itself in a file `holder.N`, with its start

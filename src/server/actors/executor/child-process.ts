@@ -1,6 +1,6 @@
 import { type ChildProcess, fork } from 'node:child_process';
 import type { Duplex, Readable } from 'node:stream';
-import { fromJson } from '../../../../machines/json.ts';
+import { fromJson } from '../../../../machines/parse-json.ts';
 import type { ExecutorEnding } from '../../../../machines/server/executor.machine.ts';
 import { sleep, yieldToEventLoop } from '../../../core/host/clock.ts';
 import { createLineSplitter } from '../../../core/host/lines.ts';

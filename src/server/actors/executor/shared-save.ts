@@ -1,5 +1,6 @@
 import type { AnyEventObject } from 'xstate';
-import { canonical, type Json, type JsonText } from '../../../../machines/json.ts';
+import { canonical, type Json } from '../../../../machines/json.ts';
+import type { JsonText } from '../../../../machines/json-text.ts';
 import { isRunning, snapshotOf } from '../../../core/xstate/actors.ts';
 import type { ActorRow } from '../../wire/actor-changes.ts';
 import { RESOLVED } from '../model/xstate.ts';

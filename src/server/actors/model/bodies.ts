@@ -1,4 +1,5 @@
-import { fromJson, type Json } from '../../../../machines/json.ts';
+import type { Json } from '../../../../machines/json.ts';
+import { fromJson } from '../../../../machines/parse-json.ts';
 import { revive } from '../../../client/wire/rich-json.ts';
 import { type Fields, findJsonFault, nestsTooDeep } from '../../../core/wire/values.ts';
 import { malformed } from '../../util/http-error.ts';

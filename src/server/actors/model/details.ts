@@ -1,5 +1,6 @@
 import { LRUCache } from 'lru-cache';
-import { fromJson, type Json } from '../../../../machines/json.ts';
+import type { Json } from '../../../../machines/json.ts';
+import { fromJson } from '../../../../machines/parse-json.ts';
 import type { ChildRecord, Details, Invocation, InvocationKind, TimerRecord } from './record-types.ts';
 
 /**

@@ -1,11 +1,6 @@
-import {
-  fromJson,
-  type Json,
-  type JsonText,
-  jsonObject,
-  toJson,
-  withoutTypes,
-} from '../../../../machines/json.ts';
+import type { Json } from '../../../../machines/json.ts';
+import { type JsonText, jsonObject, toJson, withoutTypes } from '../../../../machines/json-text.ts';
+import { fromJson } from '../../../../machines/parse-json.ts';
 import type { Resting } from '../../../../machines/server/durable-actor.machine.ts';
 import { plainText } from '../../../client/wire/rich-json.ts';
 import { storageFault } from '../../../core/wire/values.ts';

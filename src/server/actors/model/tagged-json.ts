@@ -1,4 +1,5 @@
-import { fromJson, type JsonText, TYPES_MARK, withoutTypes } from '../../../../machines/json.ts';
+import { type JsonText, TYPES_MARK, withoutTypes } from '../../../../machines/json-text.ts';
+import { fromJson } from '../../../../machines/parse-json.ts';
 import type { Types } from '../../../client/wire/rich-json.ts';
 
 /**

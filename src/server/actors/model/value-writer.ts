@@ -1,4 +1,4 @@
-import { TYPES_MARK } from '../../../../machines/json.ts';
+import { TYPES_MARK } from '../../../../machines/json-text.ts';
 import { isBinaryKind } from '../../../client/wire/bytes.ts';
 import { kindOf, Repeats } from '../../../client/wire/rich-json.ts';
 import { isObject } from '../../../core/util/containers.ts';

@@ -1,4 +1,4 @@
-import { fromJson } from '../../../../machines/json.ts';
+import { fromJson } from '../../../../machines/parse-json.ts';
 import { decodeBytes, isBinary } from '../../../client/wire/bytes.ts';
 import { bodyOf, plainText, revive } from '../../../client/wire/rich-json.ts';
 import { define, isObject, replaceObjects } from '../../../core/util/containers.ts';

@@ -1,6 +1,6 @@
 import { invariant } from '../../../../machines/assert.ts';
 import { ERROR } from '../../../../machines/error-codes.ts';
-import { OMITTED } from '../../../../machines/json.ts';
+import { OMITTED } from '../../../../machines/json-text.ts';
 import { REQUESTS } from '../../../../machines/server/actor-requests.ts';
 import { hash } from '../../../core/util/hash.ts';
 import { TransientMap } from '../../../core/util/transient-map.ts';

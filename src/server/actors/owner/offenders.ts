@@ -1,5 +1,5 @@
-import { fromJson } from '../../../../machines/json.ts';
 import type { JsonEvent } from '../../../../machines/operations.ts';
+import { fromJson } from '../../../../machines/parse-json.ts';
 import { explainEvent, splitName } from '../model/record.ts';
 import { formatName } from '../step/step.ts';
 import type { OwnerDependencies } from './ports.ts';

@@ -1,5 +1,6 @@
 import * as v from 'valibot';
-import { canonical, fromJson, type Json } from '../../../../machines/json.ts';
+import { canonical, type Json } from '../../../../machines/json.ts';
+import { fromJson } from '../../../../machines/parse-json.ts';
 import {
   binaryKindOf,
   decodeBytes,

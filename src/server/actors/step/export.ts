@@ -1,4 +1,5 @@
-import { fromJson, type JsonText } from '../../../../machines/json.ts';
+import type { JsonText } from '../../../../machines/json-text.ts';
+import { fromJson } from '../../../../machines/parse-json.ts';
 import { richText } from '../../../client/wire/rich-json.ts';
 import type { ActorRow } from '../../wire/actor-changes.ts';
 import type { TimerRecord } from '../model/record.ts';

@@ -1,5 +1,6 @@
-import { fromJson, type JsonText, jsonList, jsonObject, toJson } from '../../../../machines/json.ts';
+import { type JsonText, jsonList, jsonObject, toJson } from '../../../../machines/json-text.ts';
 import type { JsonEvent } from '../../../../machines/operations.ts';
+import { fromJson } from '../../../../machines/parse-json.ts';
 import { richText } from '../../../client/wire/rich-json.ts';
 import { replaceObjects } from '../../../core/util/containers.ts';
 import type { ActorChange, ActorRow, StoredStep } from '../../wire/actor-changes.ts';

@@ -1,6 +1,7 @@
 import * as v from 'valibot';
 import type { AnyActorLogic, AnyStateMachine, AnyStateNode } from 'xstate';
-import { fromJson, type JsonText } from '../../../../machines/json.ts';
+import type { JsonText } from '../../../../machines/json-text.ts';
+import { fromJson } from '../../../../machines/parse-json.ts';
 import { define, replaceObjects } from '../../../core/util/containers.ts';
 import type { Snapshot } from '../../../core/xstate/actors.ts';
 import type { ActorRow } from '../../wire/actor-changes.ts';

@@ -1,5 +1,5 @@
 import type { AnyActorLogic, AnyEventObject, AnyStateMachine } from 'xstate';
-import type { JsonText } from '../../../../machines/json.ts';
+import type { JsonText } from '../../../../machines/json-text.ts';
 import { richText } from '../../../client/wire/rich-json.ts';
 import { replaceObjects } from '../../../core/util/containers.ts';
 import { type ActorType, type ActorTypes, knowsEvent } from '../model/actor-types.ts';

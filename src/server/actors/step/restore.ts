@@ -1,5 +1,6 @@
 import type { AnyActorLogic, AnyStateMachine, AnyStateNode } from 'xstate';
-import type { Json, JsonText } from '../../../../machines/json.ts';
+import type { Json } from '../../../../machines/json.ts';
+import type { JsonText } from '../../../../machines/json-text.ts';
 import { define } from '../../../core/util/containers.ts';
 import { formatStatePath, isActiveIn } from '../../../core/util/state-paths.ts';
 import type { Snapshot } from '../../../core/xstate/actors.ts';

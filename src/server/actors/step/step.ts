@@ -1,7 +1,8 @@
 import type { AnyEventObject } from 'xstate';
 import { invariant } from '../../../../machines/assert.ts';
 import { ERROR } from '../../../../machines/error-codes.ts';
-import { fromJson, jsonList } from '../../../../machines/json.ts';
+import { jsonList } from '../../../../machines/json-text.ts';
+import { fromJson } from '../../../../machines/parse-json.ts';
 import { type ActorRequest, isRequestType } from '../../../../machines/server/actor-requests.ts';
 import {
   type CauseType,

@@ -1,4 +1,4 @@
-import { fromJson } from '../../../../machines/json.ts';
+import { fromJson } from '../../../../machines/parse-json.ts';
 import {
   type ActorFilter,
   type ActorService,

@@ -1,5 +1,6 @@
 import { ERROR } from '../../../../machines/error-codes.ts';
-import { fromJson, type JsonText } from '../../../../machines/json.ts';
+import type { JsonText } from '../../../../machines/json-text.ts';
+import { fromJson } from '../../../../machines/parse-json.ts';
 import { afterThisTurn, wallMs } from '../../../core/host/clock.ts';
 import {
   type ActorFilter,

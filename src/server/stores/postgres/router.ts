@@ -1,6 +1,6 @@
 import { Subject } from 'rxjs';
 import { ERROR } from '../../../../machines/error-codes.ts';
-import { fromJson } from '../../../../machines/json.ts';
+import { fromJson } from '../../../../machines/parse-json.ts';
 import { monotonicMs, NamedTimers, wallMs } from '../../../core/host/clock.ts';
 import type { Line } from '../../../core/host/lines.ts';
 import { TransientMap } from '../../../core/util/transient-map.ts';

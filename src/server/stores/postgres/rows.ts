@@ -1,5 +1,6 @@
 import { createHash } from 'node:crypto';
-import { fromJson, type JsonText } from '../../../../machines/json.ts';
+import type { JsonText } from '../../../../machines/json-text.ts';
+import { fromJson } from '../../../../machines/parse-json.ts';
 import { fmix32, hash } from '../../../core/util/hash.ts';
 import { damagedRow } from '../../actors/model/record.ts';
 import {

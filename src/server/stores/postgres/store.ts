@@ -1,5 +1,5 @@
 import { LRUCache } from 'lru-cache';
-import { fromJson } from '../../../../machines/json.ts';
+import { fromJson } from '../../../../machines/parse-json.ts';
 import type { Claim } from '../../../../machines/server/ownership.machine.ts';
 import { afterThisTurn, monotonicMs } from '../../../core/host/clock.ts';
 import { hash } from '../../../core/util/hash.ts';

@@ -1,5 +1,5 @@
 import * as v from 'valibot';
-import { parseJson } from '../../../../machines/json.ts';
+import { parseJson } from '../../../../machines/parse-json.ts';
 import { lastIndex } from '../../../../machines/raft/log.ts';
 import { isVoter } from '../../../../machines/raft/membership.ts';
 import { isRecovering } from '../../../../machines/raft/recovery.ts';

@@ -1,5 +1,5 @@
 import { Subject } from 'rxjs';
-import { OMITTED } from '../../../../machines/json.ts';
+import { OMITTED } from '../../../../machines/json-text.ts';
 import { leaderMark } from '../../../../machines/raft/divergence.ts';
 import type { Entry, LeaderCall } from '../../../../machines/raft/events.ts';
 import { lastIndex } from '../../../../machines/raft/log.ts';

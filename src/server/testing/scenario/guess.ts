@@ -1,6 +1,6 @@
 import type { AnyEventObject } from 'xstate';
-import { fromJson } from '../../../../machines/json.ts';
 import type { JsonEvent } from '../../../../machines/operations.ts';
+import { fromJson } from '../../../../machines/parse-json.ts';
 import type { Exported } from '../../../core/runtime/introspection/machines.ts';
 import { endOfInvocation } from '../../actors/executor/attempts.ts';
 import { listEventTypes, listMachines } from '../../actors/model/actor-types.ts';

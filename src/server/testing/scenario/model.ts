@@ -1,5 +1,6 @@
 import type { AnyEventObject } from 'xstate';
-import { fromJson, type Json } from '../../../../machines/json.ts';
+import type { Json } from '../../../../machines/json.ts';
+import { fromJson } from '../../../../machines/parse-json.ts';
 import type { Model, Sent } from '../../../tools/model-check/model.ts';
 import { Timers } from '../../../tools/paths/timers.ts';
 import { endOfInvocation } from '../../actors/executor/attempts.ts';

@@ -1,5 +1,6 @@
-import { excerpt, fromJson } from '../../../../machines/json.ts';
+import { excerpt } from '../../../../machines/json.ts';
 import type { JsonEvent } from '../../../../machines/operations.ts';
+import { fromJson } from '../../../../machines/parse-json.ts';
 import { eventText } from '../../../core/runtime/introspection/labels.ts';
 import { stateText } from '../../../core/runtime/plain-data.ts';
 import { isUsageError } from '../../../core/util/usage.ts';

@@ -1,5 +1,5 @@
 import type { AnyEventObject, AnyMachineSnapshot, AnyStateNode } from 'xstate';
-import { fromJson } from '../../../../machines/json.ts';
+import { fromJson } from '../../../../machines/parse-json.ts';
 import { listStates } from '../../../core/runtime/introspection/machines.ts';
 import { formatStatePath } from '../../../core/util/state-paths.ts';
 import { inWords, UsageError } from '../../../core/util/usage.ts';

@@ -1,4 +1,6 @@
-import { fromJson, type Json, withoutTypes } from '../../../../machines/json.ts';
+import type { Json } from '../../../../machines/json.ts';
+import { withoutTypes } from '../../../../machines/json-text.ts';
+import { fromJson } from '../../../../machines/parse-json.ts';
 import type { ReplicatedState } from '../../../core/replica/raft/index.ts';
 import type { Prng } from '../../../core/util/prng.ts';
 import type { SimulatedHost } from '../../../tools/simulator/host.ts';

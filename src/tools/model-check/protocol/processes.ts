@@ -1,6 +1,6 @@
 import type { AnyEventObject, AnyMachineSnapshot, AnyStateNode } from 'xstate';
-import { fromJson } from '../../../../machines/json.ts';
 import type { JsonEvent } from '../../../../machines/operations.ts';
+import { fromJson } from '../../../../machines/parse-json.ts';
 import type { Readings } from '../../../core/host/virtual-globals.ts';
 import {
   listClients,

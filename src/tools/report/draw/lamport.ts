@@ -1,6 +1,6 @@
 import { groups } from 'd3-array';
-import { fromJson } from '../../../../machines/json.ts';
 import type { JsonEvent } from '../../../../machines/operations.ts';
+import { fromJson } from '../../../../machines/parse-json.ts';
 import { counted, formatNumber, formatSeconds } from '../../../core/util/format.ts';
 import { type DiagramNote, drawLamport, type LamportMessage } from '../../../core/util/html/lamport.ts';
 import { legend } from '../../../core/util/html/markup.ts';

@@ -1,5 +1,5 @@
 import { catchError, EMPTY, lastValueFrom, merge, type Observable, repeat, takeUntil, tap } from 'rxjs';
-import { fromJson } from '../../../../machines/json.ts';
+import { fromJson } from '../../../../machines/parse-json.ts';
 import { monotonicMs, monotonicOriginMs } from '../../../core/host/clock.ts';
 import type { HttpAddress } from '../../../core/host/http-address.ts';
 import { createLineSplitter } from '../../../core/host/lines.ts';

@@ -3,7 +3,7 @@ import type { IncomingMessage, ServerResponse } from 'node:http';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { interval } from 'rxjs';
-import { fromJson } from '../../../../machines/json.ts';
+import { fromJson } from '../../../../machines/parse-json.ts';
 import { randomId } from '../../../core/host/entropy.ts';
 import { packageRoot } from '../../../core/host/package.ts';
 import type { Feed } from '../../../core/trace/feed.ts';

@@ -1,7 +1,7 @@
 import { createInspector } from '@statelyai/inspect';
 import { WebSocket } from 'ws';
 import { catalogue } from '../../../../machines/index.ts';
-import { fromJson } from '../../../../machines/json.ts';
+import { fromJson } from '../../../../machines/parse-json.ts';
 import { afterThisTurn, monotonicMs, pause, sleep } from '../../../core/host/clock.ts';
 import type { ActorStep } from '../../../core/runtime/chart-actor.ts';
 import { definitionOf } from '../../../core/runtime/introspection/model.ts';

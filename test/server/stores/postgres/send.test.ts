@@ -2,7 +2,7 @@ import fc from 'fast-check';
 import pg from 'pg';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { type AnyStateMachine, assign, createMachine, setup } from 'xstate';
-import { escapeKey } from '../../../../machines/json.ts';
+import { escapeKey } from '../../../../src/client/wire/idempotency.ts';
 import { partitionOf } from '../../../../src/server/stores/postgres/rows.ts';
 import { codePoint } from '../../../support/code-point.ts';
 import { hasPostgres } from '../../../support/postgres.ts';

@@ -1,6 +1,7 @@
 import TinyQueue from 'tinyqueue';
 import { ERROR } from '../../../../../machines/error-codes.ts';
-import { canonical, fromJson } from '../../../../../machines/json.ts';
+import { canonical } from '../../../../../machines/json.ts';
+import { fromJson } from '../../../../../machines/parse-json.ts';
 import {
   ABSENT,
   type Bytes,

@@ -1,4 +1,5 @@
-import type { Json, JsonText } from '../../../../../machines/json.ts';
+import type { Json } from '../../../../../machines/json.ts';
+import type { JsonText } from '../../../../../machines/json-text.ts';
 import {
   type FrozenItems,
   type ItemReader,
