@@ -383,7 +383,7 @@ describe('Retry-After', () => {
   const inSeconds = (seconds: number) => new Date(Date.now() + 1000 * seconds).toUTCString();
   const SKEWED = { 'retry-after': 'Sun Nov  6 08:49:40 1994', date: 'Sun, 06 Nov 1994 08:49:37 GMT' };
 
-  /** Returns the time between the first two requests, of which a proxy refuses the first. */
+  /** Lets a proxy refuse the first request, and returns how many milliseconds the client waits to retry. */
   async function measurePause(status: number, headers: Record<string, string>, isWatch = false) {
     const timesMs: number[] = [];
     const fetch: typeof nodes.fetch = async (url, init) => {
