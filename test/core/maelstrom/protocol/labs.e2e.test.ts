@@ -94,7 +94,7 @@ describe.each(Object.entries(BUGS))('the lab %s', (lab, bugs) => {
   });
 
   it('has the bugs that its page lists', () => {
-    const listed = readFileSync(`docs/learn/${lab}.md`, 'utf8').match(/(?<=^\| `)[\w-]+/gm);
+    const listed = readFileSync(`docs/learn/${lab}.md`, 'utf8').match(/(?<=^- `)[\w-]+/gm);
     const planted = readFileSync(`examples/protocols/${lab}.ts`, 'utf8').match(/(?<=BUG === ')[\w-]+/g);
     expect(listed).toEqual(bugs);
     expect(planted?.sort()).toEqual(bugs.toSorted());
