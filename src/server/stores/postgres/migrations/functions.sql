@@ -861,7 +861,7 @@ begin
   return (hash # (hash >> 16)) & 255;
 end $$;
 
--- Must match escapeKey in machines/json.ts, which escapes UTF-16 code units.
+-- Must match escapeKey in src/client/wire/idempotency.ts, which escapes UTF-16 code units.
 create or replace function escape_key(key text) returns text language plpgsql immutable strict as $$ begin
   if key !~ '[^ -~]|^ | $' then return key; end if;
   return (
