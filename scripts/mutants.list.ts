@@ -182,7 +182,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'tokens: large writes share a push',
-    file: 'src/core/replica/gossip/gossip.ts',
+    file: 'src/core/replica/gossip/pushes.ts',
     search: 'this.#writtenBytes += bytes;',
     replace: '',
     test: 'test/core/replica/gossip/session-tokens.test.ts',
@@ -198,9 +198,9 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'tokens: a synced node ignores removed tombstones',
-    file: 'src/core/replica/gossip/gossip.ts',
-    search: 'return this.#deps.onSync(message);',
-    replace: 'return;',
+    file: 'src/core/replica/gossip/rounds.ts',
+    search: 'this.#deps.onSync(message);',
+    replace: '',
     test: 'test/core/replica/gossip/session-tokens.test.ts',
     title: 'a new disk learns of removed tombstones',
   },
@@ -630,8 +630,8 @@ export const MUTANTS: readonly Mutant[] = [
   // A node clock includes only what the node has merged.
   {
     name: 'gossip: a full node completes a sync without the declined items',
-    file: 'src/core/replica/gossip/gossip.ts',
-    search: 'peer.sync = null;\n      peer.wasDeclined = true;',
+    file: 'src/core/replica/gossip/rounds.ts',
+    search: 'peer.sync = null;\n    peer.wasDeclined = true;',
     replace: 'peer.wasDeclined = true;',
     test: 'test/core/replica/gossip/maintenance.test.ts',
     title: 'gets the declined ones later',
@@ -639,7 +639,7 @@ export const MUTANTS: readonly Mutant[] = [
   // A refill outlasts its source.
   {
     name: 'gossip: an empty node waits for a lost source',
-    file: 'src/core/replica/gossip/gossip.ts',
+    file: 'src/core/replica/gossip/rounds.ts',
     search: ' && source.timedOut === null',
     replace: '',
     test: 'test/core/replica/gossip/maintenance.test.ts',

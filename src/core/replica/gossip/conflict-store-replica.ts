@@ -225,7 +225,7 @@ export class ConflictStoreReplica implements Replica {
     this.tokenWaits.endTurn();
     if (this.#catchUpState === 'open' && this.#tracksEvents) this.#checkCatchUp();
     if (this.#outputQueue.hasFailed) return;
-    this.#gossip.endTurn();
+    this.#gossip.pushes.flush();
     this.#journal?.endTurn();
     this.#outputQueue.endTurn();
     if (this.#outputQueue.isClear) this.#finishDraining();
@@ -264,11 +264,11 @@ export class ConflictStoreReplica implements Replica {
    * requested
    */
   awaitCopies(mode: Mode, name: string, request: CopyRequest, done: (copies: number) => void): void {
-    this.#gossip.receipts.wait(itemId(mode, name), request, done);
+    this.#gossip.pushes.receipts.wait(itemId(mode, name), request, done);
   }
 
   shortenCopyWaits(): void {
-    this.#gossip.receipts.stopRetries();
+    this.#gossip.pushes.receipts.stopRetries();
   }
 
   /** Calls `done` once all changes made so far are durable. */
@@ -345,13 +345,13 @@ export class ConflictStoreReplica implements Replica {
   }
 
   get peers(): readonly PeerProgress[] {
-    return this.#gossip.progress;
+    return this.#gossip.rounds.progress;
   }
 
   /** Reports whether this node has caught up with its cluster, or why not. Only a node with a disk tracks this. */
   get readiness(): Readiness {
     const { members, value } = this.metadata;
-    const { foreignNodes } = this.#gossip;
+    const { foreignNodes } = this.#gossip.membership;
     if (!members.includes(this.#nodeId)) return { state: 'outside' };
     if (2 * foreignNodes.length > members.length) return { state: 'foreign', peers: foreignNodes };
     if (this.#catchUpState === 'done') return { state: 'ready' };
@@ -364,7 +364,7 @@ export class ConflictStoreReplica implements Replica {
 
   /** Starts a new full sync with every peer immediately. `peers` shows when each is complete. */
   resync(): void {
-    this.#gossip.resync();
+    this.#gossip.rounds.resync();
   }
 
   #checkCatchUp(): void {
@@ -512,7 +512,8 @@ export class ConflictStoreReplica implements Replica {
       case 'kv_merge':
         return { type: 'merged', updated: this.#mergeEntries(op.entries) };
       case 'kv_write':
-        if (this.#tracksEvents) this.#gossip.prepareWrite(itemId(this.#mode, canonical(op.key)), bytes);
+        if (this.#tracksEvents)
+          this.#gossip.pushes.prepareWrite(itemId(this.#mode, canonical(op.key)), bytes);
         if (this.#mode === 'vv') return this.#writeVersion('write_ok', client, op, bytes);
         return this.#putEntry('write_ok', op);
       case 'kv_delete':
@@ -549,7 +550,7 @@ export class ConflictStoreReplica implements Replica {
       this.#registers.put(name, deleted ? { ts, deleted, value } : { ts, deleted, value, event });
       // Push the key's entry even if this write has lost to a later timestamp and changed nothing. A peer that learns
       // of this write's event must also have the winning entry.
-      this.#gossip.pushShared(itemId('lww', name));
+      this.#gossip.pushes.queueShared(itemId('lww', name));
     }
     return { type: 'stamped', reply, ts };
   }

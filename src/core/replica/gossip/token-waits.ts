@@ -8,7 +8,8 @@ import {
 } from '../../../../machines/session/token-wait.machine.ts';
 import { type ActorStep, ChartActor, emit, listen } from '../../runtime/chart-actor.ts';
 import { createStepper } from '../../runtime/step.ts';
-import type { Gossip, GossipDependencies } from './gossip.ts';
+import type { GossipDependencies } from './dependencies.ts';
+import type { Gossip } from './gossip.ts';
 
 const stepper = createStepper(tokenWaitMachine);
 const initialSnapshot = stepper.start({ mayWait: true }).snapshot;
@@ -64,13 +65,13 @@ export class TokenWaits {
       endTurn();
     };
     listen(actor.outlet, (effect) => {
-      if (effect.type === 'sync') return this.#gossip.requestSync();
+      if (effect.type === 'sync') return this.#gossip.rounds.requestSync();
       if (effect.type === 'timer.set') return timers.set(actor.name, effect.ms, onTimeout);
       timers.clear(actor.name);
       this.#waits.delete(wait);
       done(effect.verdict);
     });
-    const isCutOff = this.#gossip.progress.some(
+    const isCutOff = this.#gossip.rounds.progress.some(
       ({ name, contact }) =>
         contact === 'unreachable' && missing.some(([actor]) => parseActor(actor)?.node === name),
     );
@@ -103,7 +104,7 @@ export class TokenWaits {
     if (this.#missedAtMs.size > MAX_MISSED_EVENTS) this.#missedAtMs.clear();
     const names = missing.map(String);
     for (const name of names) if (!this.#missedAtMs.has(name)) this.#missedAtMs.set(name, this.#deps.nowMs());
-    const { syncedAtMs } = this.#gossip;
+    const { syncedAtMs } = this.#gossip.rounds;
     return names.every((name) => this.#missedAtMs.get(name)! < syncedAtMs);
   }
 }
