@@ -1,6 +1,9 @@
 import type { AddressBook, DatedAddresses } from './address-book.ts';
 import type { Announcement, Handshake } from './handshake.ts';
 import { type Addresses, FOREIGN } from './peer-transport.ts';
+import { formatHostAndPort, readHostAndPort } from './sockets.ts';
+
+const ANY_HOST: readonly string[] = ['0.0.0.0', '::'];
 
 export type ExchangeOptions = {
   /** Whether nodes tell each other the addresses of third ones; true by default. */
@@ -92,4 +95,17 @@ export class AddressExchange {
     this.#clusterId = clusterId;
     return clusterId;
   }
+}
+
+/**
+ * A node that listens on all interfaces does not know its own address. Others reach it where its connections come from.
+ * @param host where a connection comes from; null to leave the address out
+ */
+export function reachable<T extends Pick<Handshake, 'from' | 'addresses'>>(found: T, host: string | null): T {
+  const { [found.from]: own, ...others } = found.addresses;
+  const place = own === undefined ? null : readHostAndPort(own.address);
+  if (own === undefined || place === null || !ANY_HOST.includes(place.host)) return found;
+  if (host === null) return { ...found, addresses: others };
+  const address = formatHostAndPort({ host, port: place.port });
+  return { ...found, addresses: { ...others, [found.from]: { ...own, address } } };
 }
