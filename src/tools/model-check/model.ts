@@ -1,5 +1,5 @@
 import { stateText } from '../../core/runtime/plain-data.ts';
-import type { Renaming } from './digest.ts';
+import { UsageError } from '../../core/util/usage.ts';
 
 export { stateText };
 
@@ -120,6 +120,21 @@ export function symmetries(groups: readonly (readonly string[])[]): readonly Ren
     );
   }
   return all;
+}
+
+/** A permutation of the actors' names. A symmetry applies it everywhere, in values and in keys. */
+export type Renaming = ReadonlyMap<string, string>;
+
+/** @throws UsageError if a name is only a part of the text, because that part could not be renamed */
+export function rename(names: Renaming, text: string): string {
+  const name = names.get(text);
+  if (name !== undefined) return name;
+  const embeddedName = text.split(/[^A-Za-z0-9_]+/).find((word) => names.has(word));
+  if (embeddedName === undefined) return text;
+  throw new UsageError(
+    `"${text}" contains the name "${embeddedName}" of a symmetric actor`,
+    'keep the name as a text of its own, or declare no symmetry',
+  );
 }
 
 function permutations(names: readonly string[]): readonly (readonly string[])[] {

@@ -1,6 +1,6 @@
 import type { ProtocolDefinition } from '../../core/maelstrom/protocol/definition.ts';
 import { isUsageError } from '../../core/util/usage.ts';
-import { hasSameHash } from './digest.ts';
+import { hasSameHash } from '../search/digest.ts';
 import type { EventOutcome, Model, Sent } from './model.ts';
 import { type ProtocolBounds, ProtocolCheck } from './protocol/check.ts';
 import type { ProtocolStep } from './protocol/counterexample.ts';

@@ -1,6 +1,7 @@
 import { isUsageError, UsageError } from '../../core/util/usage.ts';
-import { digest } from './digest.ts';
+import { hashWith } from '../search/digest.ts';
 import type { EventOutcome, Model, Sent } from './model.ts';
+import { rename } from './model.ts';
 import { PairMap } from './tables.ts';
 
 /** Assigns an id to each distinct value, and stores its hash under each symmetry. */
@@ -20,6 +21,9 @@ class Interner<T> {
 
   /** @param data what identifies the value */
   idOf(value: T, data: unknown): number {
+    const own = hashWith((digest) => digest.plain(data));
+    const cached = this.#ids.get(own.a, own.b);
+    if (cached >= 0) return cached;
     const id = this.values.length;
     const index = id * this.width;
     if (index + this.width > this.hashes.length) {
@@ -27,13 +31,12 @@ class Interner<T> {
       grown.set(this.hashes);
       this.hashes = grown;
     }
-    const { hashes } = this;
-    digest(data, null, hashes, index);
-    const cached = this.#ids.get(hashes[index]!, hashes[index + 1]!);
-    if (cached >= 0) return cached;
-    for (const [i, names] of this.#symmetries.entries())
-      if (i > 0) digest(data, names, hashes, index + 2 * i);
-    this.#ids.add(hashes[index]!, hashes[index + 1]!, id);
+    for (const [i, names] of this.#symmetries.entries()) {
+      const { a, b } =
+        i === 0 ? own : hashWith((digest) => digest.plain(data, (text) => rename(names, text)));
+      this.hashes.set([a, b], index + 2 * i);
+    }
+    this.#ids.add(own.a, own.b, id);
     this.values.push(value);
     return id;
   }

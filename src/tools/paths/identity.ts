@@ -1,11 +1,11 @@
 import type { AnyActor, AnyMachineSnapshot, AnyStateMachine } from 'xstate';
 import { lacksId, snapshotOf } from '../../core/xstate/actors.ts';
 import { activeNodes } from '../../core/xstate/layout.ts';
+import { collectValues, serializeExactly } from '../search/parts.ts';
 import { END, listActors, listDescendants, toChild } from './children.ts';
 import { START_DATE_MS } from './clock.ts';
 import type { PartialModel } from './model.ts';
 import { pendingOf, withPending } from './pending.ts';
-import { collectValues, serializeExactly } from './serialize.ts';
 
 /** Decides which states a search takes for equal. Timestamps would make all states different, so they count separately. */
 

@@ -1,6 +1,5 @@
 import { isObject } from '../../core/util/containers.ts';
-import { recordParts } from '../search/parts.ts';
-import { listState } from './serialize.ts';
+import { listState, recordParts } from '../search/parts.ts';
 
 /**
  * Finds the context fields that steps change in place. Paths share their states, so such a change falsifies the search.

@@ -2,6 +2,7 @@ import type { AnyEventObject, AnyMachineSnapshot, AnyStateMachine, AnyStateNode 
 import { checkXStateVersion, listStates } from '../../core/runtime/introspection/machines.ts';
 import { messageOf } from '../../core/util/format.ts';
 import { snapshotOf } from '../../core/xstate/actors.ts';
+import { collectValues } from '../search/parts.ts';
 import { listDescendants } from './children.ts';
 import { tryTimes } from './clock.ts';
 import { eventsIn, type Occasion, watchedVersionOf } from './events.ts';
@@ -11,7 +12,6 @@ import type { PartialModel } from './model.ts';
 import { listUnimplemented, type NamedTransition } from './names.ts';
 import { pendingOf } from './pending.ts';
 import { createRecorder } from './recorder.ts';
-import { collectValues } from './serialize.ts';
 import { isOwnChart, type PureStepper, stepperOf } from './stepper.ts';
 
 type AnyModel = PartialModel<AnyStateMachine>;

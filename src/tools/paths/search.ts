@@ -3,6 +3,7 @@ import { messageOf } from '../../core/util/format.ts';
 import { listChildren } from './children.ts';
 import { chooseTime, formatTime, runAtStart, tryTimes, withFixedReadings } from './clock.ts';
 import { isExample, isPromise, listAbandoned } from './events.ts';
+import { FieldValues } from './field-values.ts';
 import { addNew, Goals } from './goals.ts';
 import {
   listContexts,
@@ -17,7 +18,6 @@ import { trackMissing, watchFields } from './missing.ts';
 import type { PartialModel } from './model.ts';
 import { type Pending, pendingOf, timerOf, withPending } from './pending.ts';
 import { isRecorded, listEventless, occasionOf, type Runner, type Trace } from './runner.ts';
-import { FieldValues } from './serialize.ts';
 import { isOwnChart } from './stepper.ts';
 import type { Timers } from './timers.ts';
 import { listMoves, type Move, type Visit } from './visit.ts';

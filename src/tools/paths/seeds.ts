@@ -1,5 +1,5 @@
 import type { AnyMachineSnapshot } from 'xstate';
-import { collectValues } from './serialize.ts';
+import { collectValues } from '../search/parts.ts';
 
 /**
  * Chooses the random numbers of a step. With new numbers in each step, a machine would have endless states. With the

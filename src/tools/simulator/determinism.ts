@@ -4,7 +4,7 @@ import { ACCELERATOR_DIFFERS, isAcceleratorWrong } from '../../core/maelstrom/pr
 import type { ProtocolDefinition } from '../../core/maelstrom/protocol/definition.ts';
 import { type Cause, NodeActor, type NodeStep } from '../../core/maelstrom/protocol/node-actor.ts';
 import { stateText } from '../../core/runtime/plain-data.ts';
-import { isActorRef } from '../../core/xstate/actors.ts';
+import { haveSameParts } from '../search/parts.ts';
 
 type Recorded = { readonly cause: Cause; readonly step: NodeStep; readonly number: number };
 
@@ -67,7 +67,7 @@ function repeats(actor: NodeActor, { cause, step }: Recorded, matched: Map<objec
   const readings = step.readings.values();
   try {
     const again = actor.step(cause, () => readings.next().value ?? 0);
-    return isEqual(resultOf(step), resultOf(again), matched);
+    return haveSameParts(resultOf(step), resultOf(again), matched);
   } catch {
     return false;
   }
@@ -76,21 +76,4 @@ function repeats(actor: NodeActor, { cause, step }: Recorded, matched: Map<objec
 function resultOf({ sent, completion, timers, transitions }: NodeStep): unknown {
   const snapshots = transitions.map(({ snapshot }) => snapshot as AnyMachineSnapshot | null);
   return [sent, completion, timers, snapshots.map((snapshot) => [snapshot?.value, snapshot?.context])];
-}
-
-/** @param matched the pairs that were compared before. Contexts are frozen, and share their unchanged parts */
-function isEqual(a: unknown, b: unknown, matched: Map<object, object>): boolean {
-  if (typeof a !== 'object' || typeof b !== 'object' || a === null || b === null)
-    return typeof a === 'symbol' ? String(a) === String(b) : Object.is(a, b);
-  if (a === b || matched.get(a) === b) return true;
-  matched.set(a, b);
-  const [ours, theirs] = [partsOf(a), partsOf(b)];
-  return ours.length === theirs.length && ours.every((part, index) => isEqual(part, theirs[index], matched));
-}
-
-function partsOf(value: object): readonly unknown[] {
-  if (Array.isArray(value)) return value;
-  if (isActorRef(value)) return [value.id];
-  if (value instanceof Map || value instanceof Set) return [...value.keys(), ...value.values()];
-  return (Object.keys(value) as unknown[]).concat(Object.values(value));
 }

@@ -1,7 +1,7 @@
 import type { Json } from '../../../machines/json.ts';
 import { messageOf } from '../../core/util/format.ts';
 import { encode } from '../../core/wire/codec.ts';
-import { Digest, type DigestWords } from './digest.ts';
+import { Digest, type DigestWords } from '../search/digest.ts';
 
 const KEPT_LINES = 400;
 

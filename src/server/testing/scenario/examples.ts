@@ -4,10 +4,10 @@ import { listStates } from '../../../core/runtime/introspection/machines.ts';
 import { activeNodes } from '../../../core/xstate/layout.ts';
 import { listChildren } from '../../../tools/paths/children.ts';
 import { eventsIn } from '../../../tools/paths/events.ts';
+import { FieldValues } from '../../../tools/paths/field-values.ts';
 import { listUnimplemented, type NamedTransition } from '../../../tools/paths/names.ts';
 import { endedChildOf, pendingOf, withPending } from '../../../tools/paths/pending.ts';
 import { createRecorder } from '../../../tools/paths/recorder.ts';
-import { FieldValues } from '../../../tools/paths/serialize.ts';
 import { Placeholder } from './placeholder.ts';
 
 /** Examples of the data that a machine reads. */

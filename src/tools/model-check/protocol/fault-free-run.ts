@@ -4,6 +4,7 @@ import type { JsonEvent } from '../../../../machines/operations.ts';
 import { withoutConsole } from '../../../core/host/virtual-globals.ts';
 import { listClients, type ProtocolDefinition } from '../../../core/maelstrom/protocol/definition.ts';
 import { Prng } from '../../../core/util/prng.ts';
+import { fingerprint } from '../../search/digest.ts';
 import { withoutIds } from '../../workloads/requests.ts';
 import { livenessHorizon, type ProtocolProperty } from '../../workloads/user-protocol.ts';
 import type { OpenCall } from '../../workloads/workload.ts';
@@ -23,7 +24,6 @@ import {
   READINGS,
 } from './processes.ts';
 import { CutOff, Nondeterminism, type ProcessState, type Reaction, Reactions, START } from './reactions.ts';
-import { fingerprint } from './tables.ts';
 
 /**
  * Judges a liveness property by a run without faults from a state that the search has reached (Killian et al., "Life,

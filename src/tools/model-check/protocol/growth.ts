@@ -2,11 +2,12 @@ import { greatest } from 'd3-array';
 import { ROOT } from '../../../core/maelstrom/protocol/node-actor.ts';
 import { counted } from '../../../core/util/format.ts';
 import { Prng } from '../../../core/util/prng.ts';
+import { fingerprint } from '../../search/digest.ts';
 import { ProtocolModel } from './model.ts';
 import { createCluster, nameOfProcess } from './processes.ts';
 import { takeRandomStep } from './random-step.ts';
 import { CutOff, Nondeterminism, type ProcessState, type Reaction, Reactions } from './reactions.ts';
-import { fingerprint, memoize } from './tables.ts';
+import { memoize } from './tables.ts';
 
 /** Explains why a search has no end, and which bound would give it one. */
 

@@ -1,5 +1,6 @@
 import { listClients } from '../../../core/maelstrom/protocol/definition.ts';
 import type { Failures } from '../../../core/maelstrom/protocol/roles.ts';
+import { fingerprint } from '../../search/digest.ts';
 import { nextRequest } from '../../workloads/requests.ts';
 import { isLiveness, workloadOf } from '../../workloads/user-protocol.ts';
 import { hasFinalReads } from '../../workloads/workload.ts';
@@ -16,7 +17,7 @@ import {
   roleOfProcess,
 } from './processes.ts';
 import { type ProcessState, type Reaction, type Reactions, START } from './reactions.ts';
-import { fingerprint, type Interned, memoize } from './tables.ts';
+import { type Interned, memoize } from './tables.ts';
 import { fireTimer, includesZone, updateTimers, withoutTimes, type Zone } from './zone.ts';
 
 /**

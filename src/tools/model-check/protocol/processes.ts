@@ -18,11 +18,12 @@ import {
 import { type ProtocolRole, roleOf } from '../../../core/maelstrom/protocol/roles.ts';
 import { fmix32 } from '../../../core/util/hash.ts';
 import type { ConsistencyModel } from '../../histories/index.ts';
+import { fingerprint } from '../../search/digest.ts';
 import { nextRequest, withoutIds } from '../../workloads/requests.ts';
 import { createServices } from '../../workloads/services.ts';
 import { workloadOf } from '../../workloads/user-protocol.ts';
 import { type Capture, capture, identify } from './capture.ts';
-import { fingerprint, type Interned } from './tables.ts';
+import type { Interned } from './tables.ts';
 
 /**
  * The running processes of a check, in this order: one for each node, one for all services and default clients, and one

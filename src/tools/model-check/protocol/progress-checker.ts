@@ -2,6 +2,7 @@ import { listClients, type WorkloadOptions } from '../../../core/maelstrom/proto
 import { eventually } from '../../../core/maelstrom/protocol/properties.ts';
 import { Prng } from '../../../core/util/prng.ts';
 import { listOutages, MAX_OUTAGES } from '../../faults/outage.ts';
+import { fingerprint } from '../../search/digest.ts';
 import { CalmLoad } from '../../workloads/calm-load.ts';
 import {
   describeAway,
@@ -30,7 +31,7 @@ import type { Beginning, Local, LocalTransition, ProtocolModel, Shared } from '.
 import { takeRandomStep } from './random-step.ts';
 import type { ProcessState } from './reactions.ts';
 import type { ProtocolSearch, SearchPath } from './search.ts';
-import { fingerprint, type IdSet, IdSets, memoize } from './tables.ts';
+import { type IdSet, IdSets, memoize } from './tables.ts';
 import type { MissedGoal, WorkloadChecker } from './workload-checker.ts';
 
 /**

@@ -4,6 +4,7 @@ import { watchingFloor } from '../../../core/host/virtual-globals.ts';
 import { ACCELERATOR_DIFFERS, isAcceleratorWrong } from '../../../core/maelstrom/protocol/acceleration.ts';
 import { isClient } from '../../../core/maelstrom/protocol/node-actor.ts';
 import { ChartError } from '../../../core/maelstrom/protocol/values.ts';
+import { fingerprint } from '../../search/digest.ts';
 import { findOversized } from '../../workloads/user-protocol.ts';
 import { nameMachines } from './capture.ts';
 import { type Choice, Choices, countItems } from './choices.ts';
@@ -23,7 +24,7 @@ import {
   type Process,
   type Rewind,
 } from './processes.ts';
-import { fingerprint, type Interned, memoize } from './tables.ts';
+import { type Interned, memoize } from './tables.ts';
 
 /**
  * What each input does to each state of a process, computed once. That is cheap, because most states of a cluster

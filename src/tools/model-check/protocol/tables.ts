@@ -1,5 +1,4 @@
 import { fmix32 } from '../../../core/util/hash.ts';
-import { digest } from '../digest.ts';
 
 /** Equal values of a search are one object with a number, so that they are cheap to compare and to look up. */
 export type Interned = { readonly id: number };
@@ -12,14 +11,6 @@ export function memoize<K, V>(table: Map<K, V>, key: K, compute: () => V): V {
     table.set(key, value);
   }
   return value;
-}
-
-const WORDS = new Int32Array(2);
-
-/** A 64-bit hash as a text. The order of keys and set elements counts, because a chart can observe it. */
-export function fingerprint(value: unknown): string {
-  digest(value, null, WORDS, 0, true);
-  return `${WORDS[0]} ${WORDS[1]}`;
 }
 
 /** An interned set. The sums of `high` and `low` over several sets are a 64-bit hash of all of them. */

@@ -1,10 +1,11 @@
 import type { AnyMachineSnapshot } from 'xstate';
 import type { NodeSnapshots } from '../../../core/maelstrom/protocol/definition.ts';
 import { assignRoles } from '../../../core/maelstrom/protocol/roles.ts';
+import { fingerprint } from '../../search/digest.ts';
 import { identify } from './capture.ts';
 import { type CheckedCluster, rootOf } from './processes.ts';
 import type { ProcessState } from './reactions.ts';
-import { fingerprint, memoize } from './tables.ts';
+import { memoize } from './tables.ts';
 
 /** The part of a local state that functions of the user can see. */
 export type Observable = { readonly state: ProcessState; readonly isDown: boolean };

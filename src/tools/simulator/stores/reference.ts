@@ -5,7 +5,7 @@ import type { Entry, Origin } from '../../../../machines/raft/events.ts';
 import type { Membership, MembershipAt } from '../../../../machines/raft/types.ts';
 import { nameOfKey } from '../../../core/replica/raft/registers/key-registers.ts';
 import { identity } from '../../histories/json.ts';
-import { Digest } from '../digest.ts';
+import { Digest } from '../../search/digest.ts';
 
 /** A write to the register `name`, or with the value undefined its deletion. */
 export type ReferenceChange = {

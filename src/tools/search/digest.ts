@@ -1,8 +1,11 @@
 import { fmix32 } from '../../core/util/hash.ts';
+import { UsageError } from '../../core/util/usage.ts';
+import { listHidden, listParts } from './parts.ts';
 
 /**
  * A running hash of 64 bits. Its two halves process the same words with different constants (the rounds of MurmurHash3,
- * Appleby 2011). It detects whether two runs differ, or whether a message was changed; it is not cryptographic.
+ * Appleby 2011). It is not cryptographic. Two of 50 million values have the same hash with a probability below one
+ * in ten thousand.
  *
  * It hashes values directly, which takes a tenth of the time that is needed to hash their JSON text.
  */
@@ -50,7 +53,7 @@ export class Digest {
   }
 
   /**
-   * Adds a JSON value, including the order of its members.
+   * Adds a JSON value, including the order of its members. This is the fast path for messages.
    *
    * @throws TypeError if the value is not JSON: if encoding and decoding would change it
    */
@@ -88,6 +91,69 @@ export class Digest {
     this.word(END);
   }
 
+  /** Adds any value, with all that a chart can observe: classes, undefined fields, and the order of entries. */
+  exact(value: unknown): void {
+    if (typeof value !== 'object' || value === null) return this.#leaf(value);
+    if (Array.isArray(value)) {
+      this.word(ARRAY ^ value.length);
+      for (const item of value) this.exact(item);
+      return;
+    }
+    this.word(OBJECT);
+    this.#leaf(Object.getPrototypeOf(value)?.constructor.name);
+    this.exact(listHidden(value, () => 0));
+    this.exact(listParts(value));
+  }
+
+  /**
+   * Adds any value as plain data, so that a trace has the same hash after a round trip through JSON. Classes, undefined
+   * fields, and the order of entries in objects, maps and sets do not count.
+   * @param rename replaces each text, in values and in keys
+   */
+  plain(value: unknown, rename = (text: string) => text): void {
+    if (typeof value !== 'object' || value === null)
+      return this.#leaf(typeof value === 'string' ? rename(value) : value);
+    if (Array.isArray(value)) {
+      this.word(ARRAY ^ value.length);
+      for (const item of value) this.plain(item, rename);
+      return;
+    }
+    if (value instanceof Map || value instanceof Set)
+      return this.#unordered([...value], (item) => this.plain(item, rename));
+    if (value instanceof Error) return this.plain(String(value), rename);
+    const fields = value as { readonly [name: string]: unknown };
+    if (typeof fields.toJSON === 'function') return this.plain(fields.toJSON(), rename);
+    const names = Object.keys(fields).filter((name) => fields[name] !== undefined);
+    this.#unordered(names, (name) => {
+      this.text(rename(name));
+      this.plain(fields[name], rename);
+    });
+  }
+
+  #leaf(value: unknown): void {
+    if (typeof value === 'number') return this.number(value);
+    if (typeof value === 'string' || typeof value === 'boolean' || value === null) return this.json(value);
+    this.word(OTHER);
+    this.text(value === undefined ? '' : String(value));
+  }
+
+  /** Adds the sum of the items' hashes, which does not depend on their order. */
+  #unordered<T>(items: readonly T[], add: (item: T) => void): void {
+    const [a, b] = [this.#a, this.#b];
+    let [sumA, sumB] = [0, 0];
+    for (const item of items) {
+      this.#a = OBJECT;
+      this.#b = END;
+      add(item);
+      sumA = (sumA + finalize(this.#a, this.#b)) | 0;
+      sumB = (sumB + finalize(this.#b, this.#a)) | 0;
+    }
+    this.#a = a;
+    this.#b = b;
+    this.word(OBJECT ^ items.length);
+    this.#take(sumA, sumB);
+  }
+
   /** One round, with a word for each half. */
   #take(n: number, m: number): void {
     let k = Math.imul(n, 0xcc9e2d51);
@@ -97,6 +163,42 @@ export class Digest {
     j = Math.imul((j << 16) | (j >>> 16), 0xab0e9789) ^ this.#b;
     this.#b = (Math.imul((j << 19) | (j >>> 13), 5) + 0x561ccd1b) | 0;
   }
+}
+
+/**
+ * The hash of what a function adds to a digest. Sums of such hashes are good hashes, too.
+ * @throws UsageError if a value contains itself
+ */
+export function hashWith(add: (digest: Digest) => void): DigestWords {
+  const digest = new Digest();
+  try {
+    add(digest);
+  } catch (error) {
+    // A cyclic value overflows the stack, which throws a RangeError.
+    if (!(error instanceof RangeError)) throw error;
+    throw new UsageError(
+      'a context, an event or an input of the system contains itself',
+      'refer to the other part by a name or an id',
+    );
+  }
+  const { a, b } = digest.words;
+  return { a: finalize(a, b), b: finalize(b, a) };
+}
+
+/** The exact hash of a value, as a text. */
+export function fingerprint(value: unknown): string {
+  const { a, b } = hashWith((digest) => digest.exact(value));
+  return `${a} ${b}`;
+}
+
+/** Whether two values are equal as plain data. */
+export function hasSameHash(one: unknown, other: unknown): boolean {
+  const [ours, theirs] = [one, other].map((value) => hashWith((digest) => digest.plain(value)));
+  return ours!.a === theirs!.a && ours!.b === theirs!.b;
+}
+
+function finalize(one: number, other: number): number {
+  return fmix32(one ^ (other >>> 16));
 }
 
 /** The two halves of a digest. */
@@ -110,6 +212,7 @@ const FALSE = 0x1ce4e5b9;
 const NULL = 0x6b43a9b5;
 const ARRAY = 0x38b34ae5;
 const OBJECT = 0x4cf5ad43;
+const OTHER = 0x3c6ef372;
 const END = 0x2745937f;
 
 const DOUBLE = new Float64Array(1);
