@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { assign, emit, setup } from 'xstate';
+import { assign, createMachine, emit, setup } from 'xstate';
 import { catalogue, rywReadMachine, sessionMachine } from '../../../../machines/index.ts';
 import { type ChartModel, modelOf, withInner } from '../../../../src/core/runtime/introspection/model.ts';
 import { escaped } from '../../../../src/core/util/html/markup.ts';
@@ -11,6 +11,7 @@ import { overviewOf } from '../../../../src/tools/ui/charts/overview.ts';
 import { SOAK, soakOnly } from '../../../support/more.ts';
 import { listCrossedTexts } from './crossings.ts';
 import { player } from './player.ts';
+import { CHART_SHAPES } from './shapes.ts';
 
 /**
  * A machine with features that no chart of the catalogue has: regions, transitions to the same state, and a
@@ -62,7 +63,11 @@ const wide = setup({}).createMachine({
   },
 });
 const own = catalogue.filter(({ name }) => SOAK || ['raft', 'session'].includes(name));
-const whole = [...own, { machine: odd }, { machine: wide }, { machine: player }].map(modelOf);
+/** Their arrows are long enough for the quick layout. */
+const tangled = (['dense', 'hub', ...soakOnly('wizard', 'braid')] as const).map((id) => ({
+  machine: createMachine({ id, ...CHART_SHAPES[id](20) }),
+}));
+const whole = [...own, ...tangled, { machine: odd }, { machine: wide }, { machine: player }].map(modelOf);
 const charts = [...whole, ...whole.map(overviewOf)];
 const laidOut = await Promise.all(charts.map(async (chart) => [chart, await layout(chart)] as const));
 

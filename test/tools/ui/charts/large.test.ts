@@ -2,12 +2,14 @@ import { Resvg } from '@resvg/resvg-js';
 import { expect, it } from 'vitest';
 import { createMachine } from 'xstate';
 import { modelOf, withInner } from '../../../../src/core/runtime/introspection/model.ts';
-import { compactOf } from '../../../../src/tools/ui/charts/draw/compact.ts';
+import { measureArrows } from '../../../../src/tools/ui/charts/draw/arrows.ts';
+import { compactOf, thinOut } from '../../../../src/tools/ui/charts/draw/compact.ts';
 import { drawChart } from '../../../../src/tools/ui/charts/draw/index.ts';
 import { withFittedSpans } from '../../../../src/tools/ui/charts/draw/svg.ts';
 import { soakOnly } from '../../../support/more.ts';
 import { listCrossedTexts } from './crossings.ts';
 import { insurance } from './insurance.ts';
+import { CHART_SHAPES } from './shapes.ts';
 
 /** States in a row. Every ninth can also skip to the last one. */
 function createSequence(length: number) {
@@ -67,6 +69,47 @@ it.each([insurance, sequence, ...soakOnly(42, 43, 51, 60).map(createSequence)])(
     expect(width * height).toBeLessThan(6_000_000);
   },
 );
+
+it.each(Object.entries(CHART_SHAPES))(
+  '200 states in the shape %s have three arrows abreast at most',
+  (_, shape) => {
+    const chart = modelOf({ machine: createMachine(shape(200)) });
+    expect(measureArrows(thinOut(chart))).toBeLessThanOrEqual(3 * chart.states.length);
+  },
+);
+
+it('keeps the arrows that skip a state if there are few of them', () => {
+  const chart = modelOf({ machine: createMachine(CHART_SHAPES.pages(120)) });
+  expect(measureArrows(thinOut(chart))).toBe(measureArrows(chart));
+});
+
+it.each(['dense', ...soakOnly('pages', 'wizard', 'ring', 'braid', 'loops', 'nested')] as const)(
+  'a long chart in the shape %s shows each transition, and has no arrow through a text',
+  async (shape) => {
+    const machine = createMachine({ id: 'long', ...CHART_SHAPES[shape](70) });
+    const svg = await drawChart(machine);
+    expect(listCrossedTexts(svg)).toEqual([]);
+    const drawn = [...svg.matchAll(/class="transition" data-from="(.*?)" data-event="(.*?)"/g)].flatMap(
+      ([, from, events]) => events!.split(' ').map((event) => `${from} ${event}`),
+    );
+    const all = modelOf({ machine }).states.flatMap(({ id, transitions }) =>
+      transitions.map(({ event }) => `${id} ${event}`),
+    );
+    expect(drawn.sort()).toEqual(all.sort());
+  },
+);
+
+it('the tips of many arrows to one state do not overlap', async () => {
+  const svg = await drawChart(createMachine(CHART_SHAPES.hub(20)));
+  const tips = [...svg.matchAll(/class="tip" d="M([\d.]+) ([\d.]+)/g)].map(
+    ([, x, y]) => [Number(x), Number(y)] as const,
+  );
+  expect(tips).toHaveLength(40);
+  const gaps = tips.flatMap(([x, y], at) =>
+    tips.slice(0, at).map((other) => Math.hypot(x - other[0], y - other[1])),
+  );
+  expect(Math.min(...gaps)).toBeGreaterThan(8);
+});
 
 it('a line of a PNG has its planned width in a much wider font', async () => {
   const svg = await drawChart(

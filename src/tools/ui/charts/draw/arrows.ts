@@ -55,6 +55,19 @@ export function arrowsOf(
   );
 }
 
+/**
+ * The total length of a chart's arrows, counted in states: an arrow to the next state has the length 1. The work of a
+ * layout grows with it, because the library makes room for an arrow beside each state that it passes.
+ */
+export function measureArrows({ root }: ChartModel): number {
+  const all = withInner(root);
+  const order = new Map(all.map(({ id }, index) => [id, index]));
+  const lengths = all.flatMap((source, from) =>
+    groupsOf(source).flatMap(([targets]) => targets.map((to) => Math.abs((order.get(to) ?? 0) - from) || 1)),
+  );
+  return lengths.reduce((sum, length) => sum + length, 0);
+}
+
 /** Groups the transitions of a state by their targets. */
 function groupsOf({ transitions }: StateModel): [readonly string[], TransitionModel[]][] {
   const groups = new Map<string, [readonly string[], TransitionModel[]]>();

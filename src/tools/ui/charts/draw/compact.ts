@@ -4,6 +4,7 @@ import {
   type TransitionModel,
   withInner,
 } from '../../../../core/runtime/introspection/model.ts';
+import { measureArrows } from './arrows.ts';
 
 /** A chart with more states than this gets the compact layout. */
 const MAX_STATES = 30;
@@ -12,6 +13,8 @@ const MAX_STATES = 30;
 const MAX_UNWRAPPED = 12;
 /** In such a state, a transition that skips more siblings than this gets no arrow. */
 const MAX_SKIPPED = 5;
+/** The greatest number of arrows that run side by side, on average over all states. */
+const MAX_ABREAST = 3;
 
 export function isLong({ children }: StateModel): boolean {
   return children.length > MAX_UNWRAPPED;
@@ -19,6 +22,17 @@ export function isLong({ children }: StateModel): boolean {
 
 export function isLarge({ states }: ChartModel): boolean {
   return states.length > MAX_STATES;
+}
+
+/**
+ * The compact chart with the longest arrows that keep within `MAX_ABREAST`. So the work of its layout grows only with
+ * the number of its states, however dense they are.
+ */
+export function thinOut(chart: ChartModel): ChartModel {
+  for (let maxSkipped = MAX_SKIPPED; ; maxSkipped -= 1) {
+    const compact = compactOf(chart, maxSkipped);
+    if (maxSkipped === 0 || measureArrows(compact) <= MAX_ABREAST * chart.states.length) return compact;
+  }
 }
 
 /**
@@ -31,6 +45,7 @@ export function isLarge({ states }: ChartModel): boolean {
  */
 export function compactOf(chart: ChartModel, maxSkipped = MAX_SKIPPED): ChartModel {
   const all = withInner(chart.root);
+  const byId = new Map(all.map((state) => [state.id, state]));
   const parents = new Map(all.flatMap((state) => state.children.map((child) => [child, state] as const)));
   const listOuter = (state?: StateModel): StateModel[] =>
     state === undefined ? [] : [...listOuter(parents.get(state)), state];
@@ -39,7 +54,7 @@ export function compactOf(chart: ChartModel, maxSkipped = MAX_SKIPPED): ChartMod
   for (const source of all) {
     for (const transition of source.transitions) {
       const { targets, targetIds } = transition;
-      const target = targetIds.length === 1 ? all.find(({ id }) => id === targetIds[0]) : undefined;
+      const target = targetIds.length === 1 ? byId.get(targetIds[0]!) : undefined;
       const ends = target && findEnds(listOuter(source), listOuter(target), maxSkipped);
       const own = transitions.get(source)!;
       if (ends?.from === source) {

@@ -14,6 +14,8 @@ export type Direction = 'DOWN' | 'RIGHT';
 export type GraphPart = {
   /** In an overview, the top state has no frame and no text, and the frames of other states are smaller. */
   readonly isOverview: boolean;
+  /** Whether the layout should be fast, rather than have the straightest arrows. */
+  readonly isQuick: boolean;
   /** The state whose inner states are laid out. */
   readonly top: StateModel;
   /** The arrows between states of this part. */
@@ -65,6 +67,16 @@ const SPACING: LayoutOptions = {
   'elk.layered.thoroughness': '40',
 };
 
+/**
+ * The time of network simplex grows faster than the square of a graph's size. Of the other strategies, linear segments
+ * needs the least area: Brandes-Köpf turns a sequence with back arrows into a staircase. `thoroughness` is the number
+ * of attempts to reduce crossings.
+ */
+const QUICK: LayoutOptions = {
+  'elk.layered.nodePlacement.strategy': 'LINEAR_SEGMENTS',
+  'elk.layered.thoroughness': '4',
+};
+
 /** Places boxes without arrows in rows, like words on a page. */
 const IN_ROWS: LayoutOptions = {
   'elk.algorithm': 'rectpacking',
@@ -85,6 +97,7 @@ const ON_THE_LINE: LayoutOptions = { 'elk.edgeLabels.inline': 'true' };
 /** The graph of a part: its top state with all inner states that are not laid out yet. */
 export function graphOf(part: GraphPart, direction: Direction): ElkNode {
   const { top, arrows, done, textOf, isOverview } = part;
+  const layered = { ...SPACING, ...(part.isQuick && QUICK) };
   const isInRows =
     top.children.length > 0 &&
     top.initial === null &&
@@ -106,12 +119,13 @@ export function graphOf(part: GraphPart, direction: Direction): ElkNode {
     if (state.type === 'history') return { id, width: text.width, height: text.height, layoutOptions };
     if (state.children.length === 0) {
       const least = hasLoop ? MIN_LOOP_HEIGHT : MIN_BOX.height;
-      return {
-        id,
-        width: Math.max(text.width, MIN_BOX.width),
-        height: Math.max(text.height, least),
-        layoutOptions,
+      const [width, height] = [Math.max(text.width, MIN_BOX.width), Math.max(text.height, least)];
+      // Only network simplex moves the ends of arrows apart, so without it a box grows until they fit.
+      const growing = {
+        'elk.nodeSize.constraints': 'PORTS MINIMUM_SIZE',
+        'elk.nodeSize.minimum': leastSize(width, height),
       };
+      return { id, width, height, layoutOptions: part.isQuick && !isInRows ? growing : layoutOptions };
     }
     const marks: ElkNode[] = [];
     if (state.initial !== null) marks.push({ id: dotOf(state), ...DOT });
@@ -121,7 +135,7 @@ export function graphOf(part: GraphPart, direction: Direction): ElkNode {
       id,
       children: [...marks, ...state.children.map(nodeOf)],
       layoutOptions: {
-        ...(isInRows ? rows : SPACING),
+        ...(isInRows ? rows : layered),
         ...(part.wrapRatio !== null && { ...WRAPPED, 'elk.aspectRatio': String(part.wrapRatio) }),
         ...layoutOptions,
         ...(isOverview && state.path === '' ? {} : frameOptions(state, text)),
@@ -149,7 +163,7 @@ export function graphOf(part: GraphPart, direction: Direction): ElkNode {
   ];
   return {
     id: '',
-    layoutOptions: { ...OPTIONS, ...SPACING, 'elk.direction': direction },
+    layoutOptions: { ...OPTIONS, ...layered, 'elk.direction': direction },
     children: [nodeOf(top)],
     edges,
   };

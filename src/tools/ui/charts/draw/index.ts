@@ -1,7 +1,7 @@
 import type { AnyStateMachine } from 'xstate';
 import { type ChartModel, modelOf } from '../../../../core/runtime/introspection/model.ts';
 import { overviewOf } from '../overview.ts';
-import { compactOf, isLarge } from './compact.ts';
+import { compactOf, isLarge, thinOut } from './compact.ts';
 import { layout } from './layout.ts';
 import { svgOf } from './svg.ts';
 
@@ -37,7 +37,7 @@ export function drawModel(chart: ChartModel): Promise<string> {
 
 async function draw(chart: ChartModel): Promise<string> {
   if (!isLarge(chart)) return svgOf(chart, await layout(chart));
-  const compact = compactOf(chart);
+  const compact = thinOut(chart);
   const scene = await layout(compact);
   if (!scene.hasFailedWrap) return svgOf(compact, scene);
   // Only arrows that skip states can break. They become rows in the boxes of their sources.

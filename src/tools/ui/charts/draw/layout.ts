@@ -1,6 +1,6 @@
 import type { ELK, ElkNode } from 'elkjs/lib/elk-api.js';
 import { type ChartModel, type StateModel, withInner } from '../../../../core/runtime/introspection/model.ts';
-import { type Arrow, arrowsOf } from './arrows.ts';
+import { type Arrow, arrowsOf, measureArrows } from './arrows.ts';
 import { isLarge, isLong } from './compact.ts';
 import { type BoxContent, writer } from './content.ts';
 import { moved, overlap, type Point, type Rect, type Size, spanned, straightened } from './geometry.ts';
@@ -65,10 +65,17 @@ function load(): Promise<ELK> {
  * alternative that has the least height within the page width. For the outer state it is then a box of fixed size.
  */
 export async function layout(chart: ChartModel): Promise<Scene> {
-  return layoutPart(cacheLayouts(await load()), chart, chart.root);
+  const isQuick = chart.states.length + measureArrows(chart) > MAX_THOROUGH_SIZE;
+  return layoutPart({ chart, isQuick, layOut: cacheLayouts(await load()) }, chart.root);
 }
 
+/** The greatest number of states plus length of arrows for which a thorough layout takes only a few seconds. */
+const MAX_THOROUGH_SIZE = 150;
+
 type LayOut = (graph: ElkNode) => Promise<ElkNode>;
+
+/** What all parts of one drawing share. */
+type Job = { readonly chart: ChartModel; readonly isQuick: boolean; readonly layOut: LayOut };
 
 /** Lays out each graph once. Alternatives that differ only in their width limits give the same graph if all texts are short. */
 function cacheLayouts(elk: ELK): LayOut {
@@ -106,11 +113,12 @@ function costOnScreen({ width, height }: Size): number {
   return width * height * (1 + 0.15 * Math.max(ratio, 1 / ratio));
 }
 
-async function layoutPart(layOut: LayOut, chart: ChartModel, top: StateModel): Promise<Scene> {
+async function layoutPart(job: Job, top: StateModel): Promise<Scene> {
+  const { chart } = job;
   const inner: [StateModel, Scene][] = [];
   for (const state of outermost(top.children, (child) => isSealed(chart, child))) {
     // Regions in rows may have empty space around their frame, where arrows must not end.
-    const scene = await layoutPart(layOut, chart, state);
+    const scene = await layoutPart(job, state);
     const { width, height } = scene.rects.get(state.id)!;
     inner.push([state, { ...scene, width, height }]);
   }
@@ -120,7 +128,7 @@ async function layoutPart(layOut: LayOut, chart: ChartModel, top: StateModel): P
   const widest = widestOf(chart, top);
   const costOnPage = ({ width, height }: Size) => height + 4 * Math.max(0, width - widest);
   const cost = isLarge(chart) ? costOnScreen : costOnPage;
-  for (const way of ways.keys()) scenes.push(await layoutInOneWay(layOut, chart, top, done, way));
+  for (const way of ways.keys()) scenes.push(await layoutInOneWay(job, top, done, way));
   const usable = scenes.filter((scene, way) => way === 0 || isConnected(scene));
   const best = usable.reduce((least, scene) => (cost(scene) < cost(least) ? scene : least));
   const hasFailedWrap = (isLong(top) && usable.length === 1) || inner.some(([, part]) => part.hasFailedWrap);
@@ -135,15 +143,14 @@ async function layoutPart(layOut: LayOut, chart: ChartModel, top: StateModel): P
  * the inner states move to the right by the rest.
  */
 async function layoutInOneWay(
-  layOut: LayOut,
-  chart: ChartModel,
+  { chart, isQuick, layOut }: Job,
   top: StateModel,
   done: ReadonlyMap<string, Scene>,
   way: number,
 ): Promise<Scene> {
   const [direction, limits] = planOf(chart).ways[way]!;
   const write = writer(chart);
-  const all = arrowsOf(chart, (transitions) => write.label(transitions, limits.label));
+  const all = arrowsOf({ ...chart, root: top }, (transitions) => write.label(transitions, limits.label));
   const arrows = all.filter((arrow) => belongs(arrow, top, done));
   const area = [...done.values()].reduce((sum, { width, height }) => sum + width * height, 0);
   const rowWidth = Math.max(widestOf(chart, top), isLarge(chart) ? Math.sqrt(ROW_SHAPES[way]! * area) : 0);
@@ -162,7 +169,18 @@ async function layoutInOneWay(
     const leastWidth = (state: StateModel) => Math.max(widths.get(state.id) ?? 0, textOf(state).width);
     const indentOf = (state: StateModel) => indents.get(state.id) ?? 0;
     const { isOverview } = chart;
-    const part = { isOverview, top, arrows, done, textOf, leastWidth, indentOf, rowWidth, wrapRatio };
+    const part = {
+      isOverview,
+      isQuick,
+      top,
+      arrows,
+      done,
+      textOf,
+      leastWidth,
+      indentOf,
+      rowWidth,
+      wrapRatio,
+    };
     return sceneOf(await layOut(graphOf(part, direction)), arrows, contents, done);
   };
   const frames = withInner(top).filter(
