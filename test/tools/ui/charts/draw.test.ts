@@ -11,7 +11,7 @@ import { overviewOf } from '../../../../src/tools/ui/charts/overview.ts';
 import { SOAK, soakOnly } from '../../../support/more.ts';
 import { listCrossedTexts } from './crossings.ts';
 import { player } from './player.ts';
-import { CHART_SHAPES } from './shapes.ts';
+import { CHART_SHAPES, type Shape } from './shapes.ts';
 
 /**
  * A machine with features that no chart of the catalogue has: regions, transitions to the same state, and a
@@ -64,7 +64,7 @@ const wide = setup({}).createMachine({
 });
 const own = catalogue.filter(({ name }) => SOAK || ['raft', 'session'].includes(name));
 /** Their arrows are long enough for the quick layout. */
-const tangled = (['dense', 'hub', ...soakOnly('wizard', 'braid')] as const).map((id) => ({
+const tangled = (['dense', 'hub', ...soakOnly<Shape>('wizard', 'braid')] as const).map((id) => ({
   machine: createMachine({ id, ...CHART_SHAPES[id](20) }),
 }));
 const whole = [...own, ...tangled, { machine: odd }, { machine: wide }, { machine: player }].map(modelOf);

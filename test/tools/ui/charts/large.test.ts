@@ -9,7 +9,7 @@ import { withFittedSpans } from '../../../../src/tools/ui/charts/draw/svg.ts';
 import { soakOnly } from '../../../support/more.ts';
 import { listCrossedTexts } from './crossings.ts';
 import { insurance } from './insurance.ts';
-import { CHART_SHAPES } from './shapes.ts';
+import { CHART_SHAPES, type Shape } from './shapes.ts';
 
 /** States in a row. Every ninth can also skip to the last one. */
 function createSequence(length: number) {
@@ -83,7 +83,7 @@ it('keeps the arrows that skip a state if there are few of them', () => {
   expect(measureArrows(thinOut(chart))).toBe(measureArrows(chart));
 });
 
-it.each(['dense', ...soakOnly('pages', 'wizard', 'ring', 'braid', 'loops', 'nested')] as const)(
+it.each(['dense', ...soakOnly<Shape>('pages', 'wizard', 'ring', 'braid', 'loops', 'nested')] as const)(
   'a long chart in the shape %s shows each transition, and has no arrow through a text',
   async (shape) => {
     const machine = createMachine({ id: 'long', ...CHART_SHAPES[shape](70) });

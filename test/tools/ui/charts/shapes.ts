@@ -49,3 +49,5 @@ export const CHART_SHAPES = {
   }),
   parallel: (count) => ({ type: 'parallel', states: groups(3, () => pages(Math.ceil(count / 3) - 1)) }),
 } satisfies Record<string, (states: number) => Config>;
+
+export type Shape = keyof typeof CHART_SHAPES;
