@@ -44,9 +44,14 @@ import { SEPARATOR } from './schema.ts';
 
 export const PARTITIONS = 256;
 
+/** The signed 32-bit hash of an actor name. Workers compare and persist it, so it must never change. */
+export function hashName(name: string): number {
+  return fmix32(hash(0, name));
+}
+
 /** Maps an actor name to its partition. Partition numbers are persisted, so this mapping must never change. */
 export function partitionOf(name: string): number {
-  return fmix32(hash(0, name)) & (PARTITIONS - 1);
+  return hashName(name) & (PARTITIONS - 1);
 }
 
 // biome-ignore-start lint/suspicious/noControlCharactersInRegex: these are the characters in question.

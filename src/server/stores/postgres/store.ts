@@ -25,6 +25,7 @@ import {
   decodeOutcome,
   encodeClientId,
   fromText,
+  hashName,
   type LoadedColumns,
   type PostgresActor,
   partitionOf,
@@ -40,6 +41,8 @@ export type StoreDependencies = {
   /** Called when partitions that this worker does not own have got outbox messages or permits. */
   onSent(partitions: ReadonlySet<number>): void;
   isFull(name: string): boolean;
+  /** Whether other workers are running. Only their streams need to be told which actors a commit has changed. */
+  hasPeers(): boolean;
   /** They outlive the session, so that the next one does not repeat a statement that was too large. */
   readonly sizes: { readonly reads: TransferSize; readonly commits: TransferSize };
 };
@@ -546,8 +549,9 @@ export class PostgresStore implements ActorStore {
     // A batch cannot be split, because an earlier attempt may still commit it. So a large one gets more time.
     const patience = Math.max(1, bytes / size.bytes / SIZES_PER_TIMEOUT);
     const latest = firstIndex + changes.length - 1;
+    const changed = this.#deps.hasPeers() ? `{${changes.map(({ name }) => hashName(name))}}` : null;
     await size.measure(
-      () => this.#session.commit(latest, claims, batch.writes.lists(shard), batch, patience),
+      () => this.#session.commit(latest, claims, [...batch.writes.lists(shard), changed], batch, patience),
       () => bytes,
     );
     const ms = monotonicMs() - beganMs;

@@ -8,7 +8,7 @@ import type { ActorSummary } from '../../wire/actor-changes.ts';
 import { isSameSummary } from '../../wire/stored-actors.ts';
 import { type Database, DatabaseFailure, isCorruption } from './database.ts';
 import { asUnavailable, inBatches } from './reads.ts';
-import { fromText, partitionOf, toText } from './rows.ts';
+import { fromText, hashName, partitionOf, toText } from './rows.ts';
 import { mayBeCut } from './schema.ts';
 import type { Worker } from './worker.ts';
 
@@ -27,6 +27,7 @@ type Stream = {
 /** The streams of one actor that have the same cursor. */
 type Group = readonly [Stream, ...Stream[]];
 type Step = { place: number; index: number; before: number; view: JsonText | ''; emitted: JsonText };
+type Changes = { mark: string; changed: number[] | null };
 type Check = { position: number; is_complete: boolean; is_current: boolean };
 
 /** The minimum interval at which the database is polled for actor steps that other workers have committed. */
@@ -37,24 +38,26 @@ const POLL_MS = 50;
 const REST = 3;
 /** The batch size for reading and checking streams. Larger sets of streams are split across several SQL queries. */
 const CHUNK = 500;
+/** Beyond this many changes for each watched actor, it is cheaper to search the steps of all than to list the changes. */
+const CHANGES_PER_ACTOR = 10;
 
 /**
  * Streams actor steps (committed state transitions) to the clients of one worker. Streams read from the `steps` table,
  * so they miss nothing when an actor moves to another worker. They poll, because LISTEN does not work through PgBouncer
- * in transaction mode. A step that this worker committed or forwarded triggers an immediate read.
+ * in transaction mode. A poll asks which actors other workers have changed, and searches only their steps. A step that
+ * this worker committed or forwarded triggers an immediate read.
  */
 export class StepStreams {
   readonly #database: Database;
   readonly #worker: Worker;
   readonly #timers: Timers;
   readonly #byName = new Map<string, Set<Stream>>();
+  /** The names of the watched actors, by their `hashName`. */
+  readonly #byHash = new Map<number, readonly string[]>();
   /** The names of the watched actors that may have new steps to read. */
   readonly #due = new Set<string>();
-  /**
-   * The sum of every session's latest commit index, as of the last poll. Any commit by any worker changes the sum, so
-   * an unchanged sum means that there is nothing new to read.
-   */
-  #mark = '';
+  /** The commits that the latest poll has seen, in the form of the SQL function `changed_actors`. */
+  #mark: string | null = null;
   readonly #checkOne = inBatches(this.#check.bind(this));
   #isReading = false;
   #isClosed = false;
@@ -83,16 +86,18 @@ export class StepStreams {
    * @param summary that of the new step, if it is known
    */
   wake(name: string, summary?: ActorSummary): void {
+    const streams = this.#byName.get(name);
+    if (streams === undefined) return;
     let isWanted = false;
-    for (const stream of this.#byName.get(name) ?? []) {
+    for (const stream of streams) {
       const isRepeat = stream.sink.needsOnlyStates && summary && isSameSummary(stream.summary, summary);
       if (!isRepeat) isWanted = true;
       stream.summary = summary;
       if (!stream.sink.needsOnlyStates) break;
     }
-    if (!isWanted) return;
+    // A step that seems to keep the state waits for the next poll. Another worker may have changed the state meanwhile.
     this.#due.add(name);
-    this.#timers.set('stream steps', 0, () => this.#readDue());
+    if (isWanted) this.#timers.set('stream steps', 0, () => this.#readDue());
   }
 
   /** Closes all streams and rejects new ones. */
@@ -105,6 +110,8 @@ export class StepStreams {
   #open(stream: Stream): void {
     const { name, sink } = stream;
     if (this.#isClosed) return void sink.end();
+    const hash = hashName(name);
+    if (!this.#byName.has(name)) this.#byHash.set(hash, [...(this.#byHash.get(hash) ?? []), name]);
     this.#byName.set(name, (this.#byName.get(name) ?? new Set()).add(stream));
     this.size += 1;
     sink.on('close', () => this.#remove(stream));
@@ -119,7 +126,12 @@ export class StepStreams {
   #remove(stream: Stream): void {
     const streams = this.#byName.get(stream.name);
     if (streams?.delete(stream)) this.size -= 1;
-    if (streams?.size === 0) this.#byName.delete(stream.name);
+    if (streams?.size !== 0) return;
+    this.#byName.delete(stream.name);
+    const hash = hashName(stream.name);
+    const others = this.#byHash.get(hash)!.filter((name) => name !== stream.name);
+    if (others.length > 0) this.#byHash.set(hash, others);
+    else this.#byHash.delete(hash);
   }
 
   #end(stream: Stream): void {
@@ -148,10 +160,7 @@ export class StepStreams {
       // Without a lease, this worker could be reading from a stale server. End streams, so clients resume elsewhere.
       if (!this.#worker.mayRead) for (const stream of this.#all()) this.#end(stream);
       if (this.size > 0) {
-        const text = 'select sum(last_index)::text as mark from $schema.sessions';
-        const [{ mark = this.#mark } = {}] = await this.#worker.read<{ mark: string }>(text).catch(orNothing);
-        if (mark !== this.#mark) for (const name of this.#byName.keys()) this.#due.add(name);
-        this.#mark = mark;
+        await this.#findChanged().catch(orNothing);
         await this.#readDue();
       }
       this.#pollAfter(Math.min(20 * POLL_MS, Math.max(POLL_MS, REST * (monotonicMs() - beganMs))));
@@ -159,12 +168,23 @@ export class StepStreams {
     if (!this.#isClosed) this.#timers.set('stream poll', delayMs, poll);
   }
 
+  /** Adds the watched actors that other workers have changed to `#due`. */
+  async #findChanged(): Promise<void> {
+    const values = [this.#worker.sessionId, this.#mark, CHANGES_PER_ACTOR * this.#byName.size];
+    const [changes] = await this.#database.rows<Changes>('changed_actors', values, this.#worker.read);
+    const { mark, changed } = changes!;
+    const names = changed?.flatMap((hash) => this.#byHash.get(hash) ?? []) ?? this.#byName.keys();
+    for (const name of names) this.#due.add(name);
+    this.#mark = mark;
+  }
+
   async #readDue(): Promise<void> {
     if (this.#isReading) return;
     this.#isReading = true;
+    let names: readonly string[] = [];
     try {
       while (this.#due.size > 0) {
-        const names = [...this.#due].slice(0, CHUNK);
+        names = [...this.#due].slice(0, CHUNK);
         for (const name of names) this.#due.delete(name);
         await this.#read(
           names.flatMap((name) => [...(this.#byName.get(name) ?? [])]).filter((one) => !one.isBehind),
@@ -172,8 +192,8 @@ export class StepStreams {
       }
     } catch (error) {
       orNothing(error);
-      // Forget the last poll's result, so that the next poll re-reads every stream.
-      this.#mark = '';
+      // The next poll tries again.
+      for (const name of names) this.#due.add(name);
     }
     this.#isReading = false;
   }

@@ -188,6 +188,11 @@ export class Worker {
     return this.#ownership?.owner ?? null;
   }
 
+  /** The id of the session in which this worker commits, or an empty string while it has none. */
+  get sessionId(): string {
+    return this.#ownership?.session.id ?? '';
+  }
+
   get hasLease(): boolean {
     return this.#ownership?.session.leaseHolds === true;
   }
@@ -484,6 +489,7 @@ export class Worker {
       },
       onSent: (partitions) => this.events.next({ type: 'sent', partitions }),
       isFull: (name) => this.#fullMailboxes.has(name),
+      hasPeers: () => this.#knownTopology?.topology.sessions.length !== 1,
       sizes: this.#sizes,
     });
     const deps = {

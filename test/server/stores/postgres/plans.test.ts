@@ -19,6 +19,7 @@ const CALLS = [
   'realign_position()',
   "read_actors('{1}', '{1}', 5, 9)",
   "check_streams('{5}', '{1}', '{0}')",
+  `changed_actors('own', (select mark::jsonb || '{"1": 2495}' from changed_actors('own', null, 0)), 99)`,
   "next_steps('{5}', '{0}')",
   "write(1, null, '9', null, null, null, null, null, '9', E'8\\x01,refused', E'3\\x01,deadLetters', '9', null, null)",
   "grant_permits('own', '{1,2}')",
@@ -34,6 +35,7 @@ const fill = (first: number, last: number) =>
     "steps select i, 0, 0, name, '', '', ''",
     "long_texts select i, 1, name, 'view', ''",
     'index_entries select name',
+    "commits select i - 1, i, '1', array_fill(i, '{100}')",
     'permits select i, i, 1, 0, 2, i % 4, false, name, i % 4, null',
     "requests select 1, 1, 1, now() - interval '1 s', name, null, '', name",
     "outbox select i, i, 1, 0, 1, i % 4, false, name, i % 4, repeat('x', 400), -i, ''",
@@ -52,9 +54,11 @@ it.skipIf(!hasPostgres).each([0, 3])(
     await client.connect();
     onTestFinished(() => client.end());
     await client.query(`create schema ${storeSchema}; set search_path = ${storeSchema};
-    ${[...MIGRATIONS, FUNCTIONS].join('').replaceAll('$schema', storeSchema)}; insert into store values (true, 1, '', ''); ${fill(-rows, -1)}`);
+    ${[...MIGRATIONS, FUNCTIONS].join('').replaceAll('$schema', storeSchema)}; insert into store values (true, 1, '', '');
+    insert into sessions (session, process, worker, address, program, newest_format, code, expires_at, last_index)
+      values ('1', '', '', '', '', 1, '', now(), 2500); ${fill(-rows, -1)}`);
     await client.query(
-      'vacuum analyze actor_rows, long_texts, steps, index_entries, requests, outbox, permits',
+      'vacuum analyze actor_rows, long_texts, steps, index_entries, requests, outbox, permits, commits',
     );
     // Autovacuum cannot see the rows of an open transaction.
     await client.query('begin');

@@ -45,7 +45,13 @@ function scripted(read: () => Promise<unknown[]>) {
   });
   onTestFinished(() => session.close());
   const sizes = { reads: new TransferSize(1e6), commits: new TransferSize(1e6) };
-  const store = new PostgresStore(session, { onCommit() {}, onSent() {}, isFull: () => false, sizes });
+  const store = new PostgresStore(session, {
+    onCommit() {},
+    onSent() {},
+    isFull: () => false,
+    hasPeers: () => false,
+    sizes,
+  });
   store.adopt([[partitionOf('a/b'), 1]]);
   return { store, commits, lookups };
 }

@@ -7,9 +7,10 @@
 -- Functions that return large rows stop after 4000000 bytes, which is PART_BYTES in schema.ts. Functions that return
 -- timer deadlines set extra_float_digits and cast with ::text::numeric, because a server may round doubles on output.
 
--- The signatures of format 19. They would make calls of their successors ambiguous.
+-- The signatures of formats 19 to 24. They would make calls of their successors ambiguous.
 drop function if exists topology(), renew(text, int, bigint, json, boolean), load_actors(text[]),
-  load_requests(text[], bigint[]), read_messages(text[], bigint[], text[], boolean[], text[], bigint[], int[], int[]);
+  load_requests(text[], bigint[]), read_messages(text[], bigint[], text[], boolean[], text[], bigint[], int[], int[]),
+  commit_changes(text, int, bigint, bigint, smallint[], bigint[], text, text, text, text, text, text, text, text, text, text, text, text, text);
 
 create or replace function highest_index() returns bigint language plpgsql stable $settings as $$ begin
   return greatest((select floor from store where is_one), (select max(last_index) from sessions));
@@ -318,8 +319,7 @@ begin
     from generate_series(1, cardinality(fields), 5) at;
   end if;
   if deleted is not null then
-    fields := string_to_array(deleted, E'\x01,');
-    delete from actor_rows where name = any(fields);
+    delete from actor_rows where name = any(string_to_array(deleted, E'\x01,'));
   end if;
   if counts is not null then
     fields := string_to_array(counts, E'\x01,');
@@ -330,8 +330,7 @@ begin
     on conflict (type, summary, shard) do update set count = summaries.count + excluded.count;
   end if;
   if old_entries is not null then
-    fields := string_to_array(old_entries, E'\x01,');
-    delete from index_entries where entry = any(fields);
+    delete from index_entries where entry = any(string_to_array(old_entries, E'\x01,'));
   end if;
   if new_entries is not null then
     insert into index_entries select unnest(string_to_array(new_entries, E'\x01,'));
@@ -386,17 +385,17 @@ begin
     from generate_series(1, cardinality(fields), 11) at;
   end if;
   if taken is not null then
-    fields := string_to_array(taken, E'\x01,');
-    delete from outbox where id = any(fields);
+    delete from outbox where id = any(string_to_array(taken, E'\x01,'));
   end if;
 end $$;
 
 -- Commits the changes with indexes above previous, up to latest. Returns false if the session or a partition was lost.
 -- A retry changes no data. It still updates the session row, so it returns only once the first call is durable.
+-- changed is the column actors of the table commits, or null to store no row there.
 create or replace function commit_changes(
   own text, lease_ms int, previous bigint, latest bigint, touched smallint[], epochs bigint[],
   new_rows text, deleted text, counts text, new_steps text, old_steps text, new_requests text, sent text,
-  taken text, kept text, discarded text, old_entries text, new_entries text, appended text
+  taken text, kept text, discarded text, old_entries text, new_entries text, appended text, changed int[] default null
 ) returns boolean language plpgsql $settings as $$
 declare
   stored bigint;
@@ -410,6 +409,7 @@ begin
       select count(*) from unnest(touched, epochs) t (partition, epoch) join partitions p using (partition, epoch)
       where p.session = own) then return false; end if;
     perform write(case when sent is not null then nextval('outbox_position') end, new_rows, deleted, counts, new_steps, old_steps, new_requests, sent, taken, kept, discarded, old_entries, new_entries, appended);
+    if changed is not null then insert into commits values (previous, latest, own, changed); end if;
   end if;
   update sessions set last_index = latest, expires_at = clock_timestamp() + lease_ms * interval '1 ms' where session = own;
   return true;
@@ -604,8 +604,27 @@ create or replace function delete_bases(actor text, most_index bigint) returns v
       (select long_base from steps where name = actor and long_base is not null order by index limit 1));
 end $$;
 
--- Garbage-collects a batch of old idempotency records, history steps and sessions. Returns true if more remain. All
--- transactions that called send before settled_ms have ended, so only records that expired before then are deleted.
+-- Deletes the commits of ended sessions, and those before a session's latest 10000 changes. Returns true if more remain.
+create or replace function sweep_commits(most int) returns boolean language plpgsql $settings as $$
+declare
+  writer text := '';
+  bound bigint;
+  deleted int;
+begin
+  loop
+    select session into writer from commits where session > writer order by session limit 1;
+    if not found then return false; end if;
+    bound := coalesce((select last_index - 10000 from sessions where session = writer and ended_at is null), 9e18::bigint);
+    delete from commits where ctid = any(array(
+      select ctid from commits where session = writer and latest <= bound order by latest limit most));
+    get diagnostics deleted = row_count;
+    most := most - deleted;
+    if most = 0 then return true; end if;
+  end loop;
+end $$;
+
+-- Garbage-collects a batch of old idempotency records, history steps, commits and sessions. Returns true if more remain.
+-- All transactions that called send before settled_ms have ended, so only records that expired before then are deleted.
 create or replace function sweep(floor_keys text[], floor_series text[], floors bigint[], settled_ms bigint, most int)
 returns boolean language plpgsql $settings as $$
 declare
@@ -664,7 +683,7 @@ begin
     where 0 in (count, total));
   delete from summaries where ctid = any(cancelled);
   delete from sessions where ended_at < now() - interval '7 days' and last_index < highest_index();
-  return most in (cardinality(expired), swept, erased);
+  return sweep_commits(most) or most in (cardinality(expired), swept, erased);
 end $$;
 
 -- Rebuilds a text from its base and a delta. The delta is 8 hex digits of the result's SHA-256, followed by a
@@ -744,6 +763,42 @@ returns table ("position" bigint, is_complete boolean, is_current boolean) langu
     join positions(names, homes) p using (place)
     left join lateral (select before from steps s where s.name = w.name and s.index > w.cursor order by s.index limit 1) later on true
     order by w.place;
+end $$;
+
+-- Returns the hashes of the actors that sessions other than own have changed since an earlier call returned the mark
+-- known. changed is null if any actor may have changed: a session has begun or ended, a commit is not in the table
+-- commits, or there were more than most changes.
+-- Only the commits of one session become visible in the order of their indexes, so a mark has an index for each session.
+create or replace function changed_actors(own text, known jsonb, most int)
+returns table (mark text, changed json) language plpgsql stable $settings as $$
+declare
+  present jsonb;
+  hashes jsonb;
+  live record;
+  since bigint;
+  covered bigint;
+  found_hashes jsonb;
+begin
+  -- The ended sessions reveal one that has begun and ended between two calls.
+  select jsonb_build_object('ended', concat_ws(' ', (select server || ' ' || floor from store where is_one), count(*), sum(last_index)))
+    into present from sessions where ended_at is not null;
+  if present -> 'ended' = known -> 'ended' then hashes := '[]'; end if;
+  for live in select session, last_index from sessions where ended_at is null and session <> own loop
+    present := present || jsonb_build_object(live.session, live.last_index);
+    since := known ->> live.session;
+    continue when hashes is null or since = live.last_index;
+    most := greatest(-1, most - abs(live.last_index - since));
+    if since is null or most < 0 then
+      hashes := null;
+      continue;
+    end if;
+    select sum(c.latest - c.previous) filter (where a.place = 1), jsonb_agg(a.hash) into covered, found_hashes
+      from commits c, unnest(c.actors) with ordinality a (hash, place) where c.session = live.session and c.latest > since;
+    hashes := case when covered = live.last_index - since then hashes || found_hashes end;
+  end loop;
+  mark := present;
+  changed := hashes;
+  return next;
 end $$;
 
 -- Returns the next steps of each stream, up to 100 steps or about 1 MB each. If the database has lost commits since a
