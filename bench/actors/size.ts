@@ -8,6 +8,7 @@ import { pipeline } from 'node:stream/promises';
 import { monotonicMs, sleep, wallMs } from '../../src/core/host/clock.ts';
 import { formatNumber } from '../../src/core/util/format.ts';
 import { formatBackup } from '../../src/server/routes/backup-file.ts';
+import { BACKUP_VERSION } from '../../src/server/wire/backup.ts';
 import { measureMemory } from '../../test/support/memory.ts';
 import { freePorts } from '../../test/support/ports.ts';
 import { Connection } from '../peers/sockets.ts';
@@ -81,7 +82,10 @@ export async function measureSize(
       await ship(url, 0, 1, what);
       const lines = (await (await fetch(`${url}/backup`)).text()).split('\n');
       await pipeline(
-        formatBackup({ cluster: '', index: 100, time: wallMs() }, copiesOf(lines, copies)),
+        formatBackup(
+          { version: BACKUP_VERSION, cluster: '', index: 100, time: wallMs() },
+          copiesOf(lines, copies),
+        ),
         createWriteStream(file),
       );
     }

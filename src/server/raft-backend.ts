@@ -1,4 +1,4 @@
-import { ClusterFormat } from '../core/wire/format.ts';
+import { ClusterFormat, FORMAT } from '../core/wire/format.ts';
 import { type ActorService, takePage } from './actors/actor-service.ts';
 import { BackupAbortedError, type BackupStore } from './actors/backup-store.ts';
 import { nameOf } from './actors/model/record.ts';
@@ -19,9 +19,10 @@ import { addTransactionRoute } from './routes/transaction-routes.ts';
 import type { ServedNode } from './stores/raft/served-node.ts';
 import { backupPages } from './stores/raft/state/backup.ts';
 import { changesGone, unavailable } from './util/http-error.ts';
+import { backupVersionOf } from './wire/backup.ts';
 
 /** Adapts a node of the Raft store to the HTTP server. */
-export function raftBackend(node: ServedNode, format = new ClusterFormat()): OpenBackend {
+export function raftBackend(node: ServedNode, format = new ClusterFormat(FORMAT)): OpenBackend {
   return (options) => {
     const streams = new KeyStreams(node, options);
     const actorStreams = new ChangeStreams(node, options);
@@ -33,7 +34,7 @@ export function raftBackend(node: ServedNode, format = new ClusterFormat()): Ope
         addTransactionRoute(routes, node);
         addLeaseRoutes(routes, node);
         addOperatorRoutes(routes, node);
-        addBackupRoutes(routes, createBackupStore(node));
+        addBackupRoutes(routes, createBackupStore(node, format), format);
         addTraceRoute(routes, node, () => {
           const { voters, learners } = node.status().membership;
           return [...voters, ...learners];
@@ -56,12 +57,12 @@ export function raftBackend(node: ServedNode, format = new ClusterFormat()): Ope
   };
 }
 
-function createBackupStore(node: ServedNode): BackupStore {
+function createBackupStore(node: ServedNode, format: ClusterFormat): BackupStore {
   return {
     async backup(send) {
       await awaitReadable(node, null);
       const { index, items } = node.snapshot();
-      const header = { cluster: node.invitation().cluster, index };
+      const header = { version: backupVersionOf(format.current), cluster: node.invitation().cluster, index };
       let abortReason: string | null = null;
       const subscription = node.backupAborts.subscribe((reason) => {
         abortReason = reason;

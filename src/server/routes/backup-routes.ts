@@ -3,12 +3,13 @@ import type { FastifyRequest } from 'fastify';
 import { parseJson } from '../../../machines/parse-json.ts';
 import { pause, wallMs, yieldToEventLoop } from '../../core/host/clock.ts';
 import { chooseUnusedIndex } from '../../core/replica/raft/index.ts';
+import type { ClusterFormat } from '../../core/wire/format.ts';
 import { isCount, isFields, nestsTooDeep } from '../../core/wire/values.ts';
 import { BackupAbortedError, type BackupStore } from '../actors/backup-store.ts';
 import { addResource, type RouteContext } from '../http/route-context.ts';
 import { failure } from '../http/route-helpers.ts';
-import { HttpError, malformed, unavailable } from '../util/http-error.ts';
-import { BACKUP_VERSION, explainUnreadable } from '../wire/backup.ts';
+import { HttpError, malformed, requireFormat, unavailable } from '../util/http-error.ts';
+import { BACKUP_FORMAT, BACKUP_VERSION, explainUnreadable, OLDEST_BACKUP_VERSION } from '../wire/backup.ts';
 import type { RestoreOperation } from '../wire/operations.ts';
 import { isRestoreOperation } from '../wire/state-items.ts';
 import { formatAbort, formatBackup } from './backup-file.ts';
@@ -32,7 +33,7 @@ const MAX_PART_BYTES = 15 * 1024 * 1024;
 /** A restore takes many requests. The audit log also has its start, which blocks all other clients. */
 const RESTORE_ACTIONS = { load: 'restore.start', end: 'restore', abort: 'restore.abort' } as const;
 
-export function addBackupRoutes(routes: RouteContext, store: BackupStore): void {
+export function addBackupRoutes(routes: RouteContext, store: BackupStore, format: ClusterFormat): void {
   const { authorize } = routes;
   const open = { admin: 0, other: 0 };
   const classifyClient = (request: FastifyRequest) => {
@@ -97,7 +98,7 @@ export function addBackupRoutes(routes: RouteContext, store: BackupStore): void 
     {
       POST: (request) => {
         const text = typeof request.body === 'string' ? request.body : '';
-        const op = parseRestore(text);
+        const op = parseRestore(text, format);
         const applied = store.restore(op, text.length).then(({ outcome, index }) => {
           if (outcome.type === 'error') throw failure(outcome);
           return { index };
@@ -111,11 +112,21 @@ export function addBackupRoutes(routes: RouteContext, store: BackupStore): void 
   );
 }
 
-function parseRestore(text: string): RestoreOperation {
+function parseRestore(text: string, format: ClusterFormat): RestoreOperation {
   const body: unknown = nestsTooDeep(text) ? null : parseJson(text);
-  const { id, action, part, records, parts, index, version = BACKUP_VERSION } = isFields(body) ? body : {};
+  const {
+    id,
+    action,
+    part,
+    records,
+    parts,
+    index,
+    version = OLDEST_BACKUP_VERSION,
+  } = isFields(body) ? body : {};
   const problem = explainUnreadable(Number(version));
   if (problem !== null) throw malformed(problem);
+  if (Number(version) === BACKUP_VERSION)
+    requireFormat(format, BACKUP_FORMAT, `a backup of version ${version}`);
   const floor = isCount(index) ? chooseUnusedIndex(index, wallMs()) : null;
   const fields = action === 'load' ? { part, records } : action === 'end' ? { parts, floor } : {};
   const op = { type: 'restore', id, action, ...fields };

@@ -4,12 +4,19 @@ import type { OutboxMessage } from './actor-changes.ts';
 import type { EncodedRow, EncodedStep } from './actor-encoding.ts';
 
 /**
- * The version of the backups that this release writes. It does not follow the cluster format, although it began as that
- * number. docs/storage.md#change-backups-or-exports explains how to change it.
+ * The newest version of backups. It does not follow the cluster format, although it began as that number. In version
+ * 19, an event in the outbox can have an input. docs/storage.md#change-backups-or-exports explains how to change it.
  */
-export const BACKUP_VERSION = 18;
+export const BACKUP_VERSION = 19;
+/** The first cluster format whose data needs `BACKUP_VERSION`. */
+export const BACKUP_FORMAT = 25;
 /** This never rises: every later release restores these backups. */
 export const OLDEST_BACKUP_VERSION = 18;
+
+/** Returns the version of the backups of a cluster that writes this format. A rollback can restore them. */
+export function backupVersionOf(format: number): number {
+  return format < BACKUP_FORMAT ? BACKUP_VERSION - 1 : BACKUP_VERSION;
+}
 
 /** Returns why a backup of this version cannot be restored, and what to do; null if it can. */
 export function explainUnreadable(version: number): string | null {

@@ -186,7 +186,7 @@ it.runIf(SOAK)('restores over a link that needs 13 s for a part of the largest s
     JSON.stringify({ key: `k${1000 + key}`, value: 'x'.repeat(1000), index: 1 }),
   );
   const slow = join(directory, 'slow.jsonl');
-  await writeFile(slow, formatBackup({ cluster: 'c', index: 9, time: 0 }, [records]));
+  await writeFile(slow, formatBackup({ version: 18, cluster: 'c', index: 9, time: 0 }, [records]));
   expect(await restoreCommand([`http://${new URL(proxy.url).host}`, slow]), errors).toBe(0);
   expect(await ask(target, '/kv/k1449')).toBe('x'.repeat(1000));
 });
@@ -210,7 +210,8 @@ it('refuses a corrupt file, and removes what it has loaded before a malformed re
   await expect(restoreCommand([target.url, corrupt])).rejects.toMatchObject({ name: 'UsageError' });
   let malformed = '';
   const records = [`{"key":"a","value":"${'x'.repeat(300_000)}","index":1}`, '{"key":"b"}'];
-  for await (const piece of formatBackup({ cluster: 'c', index: 9, time: 0 }, [records])) malformed += piece;
+  for await (const piece of formatBackup({ version: 18, cluster: 'c', index: 9, time: 0 }, [records]))
+    malformed += piece;
   const older =
     '{"format":"actorum-backup","version":1,"index":9}\n{"key":"a","value":1,"index":1}\n{"keys":1}\n';
   for (const [text, problem] of [

@@ -133,7 +133,7 @@ describe.each(listVersions(OLDEST_BACKUP_VERSION, BACKUP_VERSION))('a backup of 
       { action: 'load', part: 0, records },
       { action: 'end', parts: 1, index },
     ]) {
-      const body = JSON.stringify({ id: 'golden', ...part });
+      const body = JSON.stringify({ id: 'golden', version, ...part });
       await node.fetch(new Request('http://localhost/restore', { method: 'POST', body }));
     }
     expect(await node.get('t', 'job')).toMatchObject({ value: 'working' });
