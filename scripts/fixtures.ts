@@ -36,7 +36,7 @@ const command = new Command('npm run fixtures --')
   .description(`Writes ${goldenPath(FORMAT)}, unless that format is released. Needs PostgreSQL.`)
   .option(
     '--release <checkout>',
-    'only add the application that this built checkout stores, to the folder of its format',
+    'only add the missing files of the application that this built checkout stores, to the folder of its format',
   )
   .exitOverride(({ exitCode }) => process.exit(exitCode === 0 ? 0 : 2))
   .parse();
@@ -80,12 +80,12 @@ async function writeNewestFormat(): Promise<void> {
 async function addApplication(checkout: string): Promise<void> {
   const { format, folder } = await storeApplication(checkout, root);
   const target = goldenPath(format, 'application');
-  if (existsSync(target)) command.error(`${target} exists already, and --release replaces no file`);
   publish(folder, target);
 }
 
+/** Adds the files that `target` lacks, and replaces none. */
 function publish(folder: string, target: string): void {
-  cpSync(folder, target, { recursive: true });
+  cpSync(folder, target, { recursive: true, force: false });
   process.stdout.write(`wrote ${target}\n`);
 }
 

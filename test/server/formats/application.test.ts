@@ -1,6 +1,7 @@
 import { execFileSync } from 'node:child_process';
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { gunzipSync } from 'node:zlib';
 import pg from 'pg';
 import { describe, expect, it, onTestFinished } from 'vitest';
@@ -9,6 +10,7 @@ import { connect } from '../../../src/client/index.ts';
 import { FORMAT, OLDEST_FORMAT, PREVIOUS_FORMAT } from '../../../src/core/wire/format.ts';
 import { restoreCommand } from '../../../src/server/cli/backup.ts';
 import { type NodeOptions, startNode } from '../../../src/server/index.ts';
+import { BACKUP_FORMAT, BACKUP_VERSION } from '../../../src/server/wire/backup.ts';
 import { startPipedNode } from '../../end-to-end/inner-node.ts';
 import { runCommand } from '../../support/command.ts';
 import { SOAK } from '../../support/more.ts';
@@ -22,6 +24,7 @@ import {
   expectKeys,
   expectSignedCursor,
 } from './application/expectations.ts';
+import { createQueue, FIRST_QUEUE_FORMAT, JOB_IDS } from './application/queue.ts';
 import { FIRST_FORMAT, type Receipts } from './application/receipts.ts';
 import { listHashes, REQUESTS, sendAll } from './application/requests.ts';
 import { goldenPath, listFormats, SCHEMA } from './golden.ts';
@@ -36,6 +39,17 @@ function unpack(format: number, name: string): string {
   const folder = makeFolder();
   execFileSync('tar', ['--no-same-owner', '-xzf', pathOf(format, `${name}.tar.gz`), '-C', folder]);
   return folder;
+}
+
+async function loadDump(format: number, name: string) {
+  const { server, storeSchema: database } = await newSchema();
+  await server.sql(`create database ${database} owner app`);
+  const store = server.urlOf('app', database);
+  const sql = new pg.Client(store);
+  await sql.connect();
+  onTestFinished(() => sql.end());
+  await sql.query(unzip(format, `${name}.sql`));
+  return { store, sql };
 }
 
 async function start(options: NodeOptions): Promise<Calls> {
@@ -119,13 +133,7 @@ describe.each(listFormats())('the application of format %i goes on', (format) =>
   if (!isThorough) return;
 
   it.skipIf(!hasPostgres)('from its schema in PostgreSQL', async () => {
-    const { server, storeSchema: database } = await newSchema();
-    await server.sql(`create database ${database} owner app`);
-    const store = server.urlOf('app', database);
-    const sql = new pg.Client(store);
-    await sql.connect();
-    onTestFinished(() => sql.end());
-    await sql.query(unzip(format, 'postgres.sql'));
+    const { store, sql } = await loadDump(format, 'postgres');
     // A worker refuses the cursors of a database that was restored from a dump. This one stands for the original.
     await sql.query(`update ${SCHEMA}.store set copy_id = null`);
     // In PostgreSQL, idempotency keys also expire while no worker runs.
@@ -224,6 +232,64 @@ describe.each(listFormats())('the application of format %i goes on', (format) =>
     expect((values as { value: string }[]).map(({ value }) => value).sort()).toEqual(['rice', 'tea']);
     await set({ type: 'add', element: 3 });
     expect(await set({ type: 'read' })).toMatchObject({ value: [1, 2, 3] });
+  });
+});
+
+describe.each(listFormats().filter((format) => format >= FIRST_QUEUE_FORMAT && (SOAK || format < FORMAT)))(
+  'the waiting invocations of format %i run one at a time, oldest first',
+  (format) => {
+    async function expectOrder(options: NodeOptions): Promise<void> {
+      const events: string[] = [];
+      const actors = createQueue(async (id) => {
+        events.push(`start ${id}`);
+        await sleep(1);
+        events.push(`end ${id}`);
+      });
+      const { ask } = await start({ ...options, actors });
+      await expect
+        .poll(() => ask('GET', '/actors/job?state=done&count=true'), { timeout: 60_000 })
+        .toMatchObject({ count: JOB_IDS.length });
+      expect(events).toEqual(JOB_IDS.flatMap((id) => [`start ${id}`, `end ${id}`]));
+    }
+
+    it('on Raft', () => expectOrder({ dataDir: unpack(format, 'queue') }));
+
+    it.skipIf(!hasPostgres)('on PostgreSQL', async () => {
+      const { store } = await loadDump(format, 'queue');
+      await expectOrder({ store, storeSchema: SCHEMA });
+    });
+  },
+);
+
+describe('the newest version of backups waits for the switch', () => {
+  const PATIENT = { timeout: 60_000 };
+  const readVersion = async (calls: Calls) => JSON.parse((await takeBackup(calls)).split('\n')[0]!).version;
+
+  it('on Raft', async () => {
+    const { actors } = createWorkingMachines();
+    const startMember = await unpackCluster(BACKUP_FORMAT - 1, 'raft-cluster', {
+      actors,
+      electionTimeoutMs: 1000,
+    });
+    // n3 may still run the previous release.
+    const [n1] = await Promise.all([startMember('n1'), startMember('n2')]);
+    await expect.poll(() => readVersion(n1), PATIENT).toBe(BACKUP_VERSION - 1);
+    const part = { id: 'new', action: 'load', version: BACKUP_VERSION, part: 0, records: [] };
+    await expect(n1.ask('POST', '/restore', part)).rejects.toThrow('upgrade all nodes first');
+    await startMember('n3');
+    await expect.poll(() => readVersion(n1), PATIENT).toBe(BACKUP_VERSION);
+  });
+
+  it.skipIf(!hasPostgres)('on PostgreSQL, also at a worker that does not know of it yet', async () => {
+    const { store, sql } = await loadDump(BACKUP_FORMAT - 1, 'postgres');
+    // A worker of the previous release may still come back.
+    await sql.query(
+      `update ${SCHEMA}.sessions set ended_at = now() + interval '1 hour', expires_at = now() + interval '1 hour'`,
+    );
+    const calls = await start({ store, storeSchema: SCHEMA, actors: createWorkingMachines().actors });
+    await expect.poll(() => readVersion(calls), PATIENT).toBe(BACKUP_VERSION - 1);
+    await sql.query(`update ${SCHEMA}.store set version = ${BACKUP_FORMAT}`);
+    expect(await readVersion(calls)).toBe(BACKUP_VERSION);
   });
 });
 
