@@ -129,7 +129,9 @@ export function Replace({ path, actor }: { readonly path: string; readonly actor
   const [text, setText] = useState('');
   const toggle = () => {
     setBase(base === null ? actor : null);
-    setText(JSON.stringify({ value: actor.value, context: actor.context }, null, 2));
+    setText(
+      JSON.stringify({ value: actor.value, context: actor.redacted ? undefined : actor.context }, null, 2),
+    );
   };
   const submit = async (typed: string) => {
     const { value, print } = parseTyped(typed);
@@ -137,7 +139,8 @@ export function Replace({ path, actor }: { readonly path: string; readonly actor
     const edited = Object.entries(value ?? {}).filter(
       ([name, part]) => print(part) !== JSON.stringify(base?.[name as keyof ActorResponse]),
     );
-    if (edited.length === 0) throw new Error('Edit the value or the context first.');
+    if (edited.length === 0)
+      throw new Error(`Edit the value${base?.redacted ? '' : ' or the context'} first.`);
     // A step such as a pause leaves the state as it was.
     const isCurrent = isSameText([actor.value, actor.context], [base?.value, base?.context]);
     const body = toBody(print(Object.fromEntries(edited)));
@@ -155,8 +158,10 @@ export function Replace({ path, actor }: { readonly path: string; readonly actor
       {base === null ? null : (
         <JsonForm label="state" verb="Replace" text={text} setText={setText} submit={submit}>
           <i>
-            No actions run. An edited context keeps its tagged dates and maps, but loses refs and class
-            instances.
+            No actions run.{' '}
+            {base.redacted
+              ? 'Parts of this actor are hidden from you, so you can replace only its value.'
+              : 'An edited context keeps its tagged dates and maps, but loses refs and class instances.'}
           </i>
         </JsonForm>
       )}

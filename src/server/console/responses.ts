@@ -30,6 +30,8 @@ export type ActorResponse = Snapshot &
   Migration & {
     /** The code cannot load the actor. Its status is then `error`. */
     readonly incompatible?: true;
+    /** The `authorize` hook hides parts of the actor, so this client cannot replace its context. */
+    readonly redacted?: true;
     readonly accepts: readonly string[];
     readonly children: readonly {
       id: string;

@@ -39,6 +39,7 @@ export function formatSnapshot(
   const state = describeState(machine, value);
   return jsonObject(shown, state.fields, {
     meta: limit === null ? state.meta : undefined,
+    redacted: limit === null ? undefined : toJson(true),
     accepts: hasAccepts || status !== 'active' ? undefined : state.accepts,
   });
 }

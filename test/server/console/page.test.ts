@@ -6,7 +6,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { Page } from 'playwright-core';
 import { beforeAll, describe, expect, it } from 'vitest';
-import { assign, createMachine } from 'xstate';
+import { assign, createMachine, fromPromise, setup } from 'xstate';
 import { type EmbeddedNode, startNode } from '../../../src/server/index.ts';
 import { findBrowser, startBrowser, watch } from '../../support/browser.ts';
 import { ignoreStalls } from '../../support/stalls.ts';
@@ -378,6 +378,54 @@ describe.skipIf(executable === null)('the console', () => {
     await page.getByLabel('state').fill('{"value": "renamed"}');
     await press('Replace');
     await shows('.heading .tag', 'running');
+    await page.goto('about:blank');
+  });
+
+  it('says why an invocation waits, and shows the plain name of a state with dots', async () => {
+    const load = fromPromise<void, boolean>(({ input: fails }) =>
+      fails ? Promise.reject(new Error('503')) : new Promise(() => {}),
+    );
+    const job = setup({ types: { input: {} as { id: string } }, actors: { load } }).createMachine({
+      meta: {
+        sources: { load: { concurrency: 1, concurrencyKey: () => 'acme', retries: 1, backoffMs: 3_600_000 } },
+      },
+      context: ({ input }) => input,
+      initial: 'Loading...',
+      states: { 'Loading...': { invoke: { src: 'load', input: ({ context }) => context.id === 'failed' } } },
+    });
+    const { ask, urls } = await ownNodes({ job });
+    const lines = {
+      failed: /, 1 attempt, next attempt in .*, concurrency key "acme"$/,
+      running: /, 1 attempt$/,
+      waiting: /, 0 attempts, waiting for a slot, concurrency key "acme"$/,
+    };
+    for (const [id, line] of Object.entries(lines)) {
+      await ask('PUT', `/actors/job/${id}`, {});
+      await page.goto(`${urls[0]}/ui/#/actors/job/${id}`);
+      await shows('h1', id);
+      await expect.poll(() => page.locator('.work li i').innerText(), PATIENT).toMatch(line);
+    }
+    expect(await page.locator('.heading b').innerText()).toBe('Loading...');
+    await page.goto('about:blank');
+  });
+
+  it('offers to replace only the value of an actor whose context is partly hidden', async () => {
+    const card = createMachine({
+      context: { holder: 'Ada', pin: 1234 },
+      initial: 'blocked',
+      states: { blocked: {}, valid: {} },
+    });
+    const { ask, urls } = await ownNodes({ card }, 1, {
+      authorize: ({ action }) => action !== 'read' || { context: ({ holder }) => ({ holder }) },
+    });
+    await ask('PUT', '/actors/card/a', {});
+    await page.goto(`${urls[0]}/ui/#/actors/card/a`);
+    await press('Edit…');
+    await shows('.form', 'you can replace only its value');
+    expect(JSON.parse(await page.getByLabel('state').inputValue())).toEqual({ value: 'blocked' });
+    await page.getByLabel('state').fill('{"value": "valid"}');
+    await press('Replace');
+    await shows('.heading b', 'valid');
     await page.goto('about:blank');
   });
 });

@@ -1,13 +1,14 @@
 import { durationText } from '../../../../core/runtime/introspection/labels.ts';
 import type { StateValue } from '../../../../core/trace/format.ts';
 import { activeIds } from '../../../../core/trace/world.ts';
+import { parseStatePath } from '../../../../core/util/state-paths.ts';
 import { describeBody } from '../../../steps/values.ts';
 
-/** The innermost active states: `leader.serving`, or `bold.on, italic.off` in parallel states. */
+/** The innermost active states: `leader.serving`, or `bold.on, italic.off` in parallel states. Names are not escaped. */
 export function stateText(chart: string, state: StateValue): string {
   const ids = activeIds(chart, state).slice(1);
   const inner = ids.filter((id) => !ids.some((other) => other.startsWith(`${id}.`)));
-  return inner.map((id) => id.slice(chart.length + 1)).join(', ');
+  return inner.map((id) => parseStatePath(id.slice(chart.length + 1)).join('.')).join(', ');
 }
 
 /** An event's type for people. XState's own types contain the ids of actors and states. */
