@@ -14,7 +14,7 @@ import {
 import { JSON_VALUE } from './json-values.ts';
 import { CURSOR } from './key-watch.ts';
 import { type ConnectOptions, LONGEST_DEADLINE_MS, toHeaders } from './options.ts';
-import type { FilterName } from './wire/actor-lists.ts';
+import { FILTERS } from './wire/actor-lists.ts';
 
 /** The arguments of each public method of the client. A method checks them first, and the code below it trusts them. */
 
@@ -197,14 +197,17 @@ const STEP = v.pipe(
 /** The times that the nodes understand. */
 const TIME =
   /^\d*\.?\d+ *(?:ms|[smhdwy]|(?:msec|millisecond|sec|second|min|minute|hr|hour|day|week|yr|year)s?)?$/i;
-const FILTERS = {
-  state: v.pipe(WORD, KEY_PART),
+const FILTER_VALUES = {
+  word: v.pipe(WORD, KEY_PART),
+  text: KEY_PART,
   status: oneOf(...STATUSES),
-  version: KEY_PART,
-  olderThan: rule('milliseconds, or a time such as "2h"', (value) =>
+  time: rule('milliseconds, or a time such as "2h"', (value) =>
     isString(value) ? TIME.test(value) : Number.isFinite(value) && value >= 0,
   ),
-  retrying: v.literal(true, 'true'),
+  flag: v.literal(true, 'true'),
+};
+const SELECTORS = {
+  ...Object.fromEntries(Object.entries(FILTERS).map(([name, { takes }]) => [name, FILTER_VALUES[takes]])),
   // An undefined field is refused also in a read, because it may be the tenant.
   where: v.pipe(
     PLAIN_OBJECT,
@@ -220,13 +223,13 @@ const FILTERS = {
       ),
     ) as v.GenericSchema,
   ),
-} satisfies Record<FilterName | 'where', unknown>;
+};
 /** A list may be built from optional parts. But a bulk change must not reach more actors because one is missing. */
 const BULK = {
   filter: fields({
     ...PAGE,
     ...conditions({
-      ...FILTERS,
+      ...SELECTORS,
       limit: LIMIT,
       where: rule('an object with a field', (where) => Object.keys(where ?? {}).length > 0),
     }),
@@ -354,7 +357,7 @@ export const checkArguments = createChecker({
   onRefused: v.object({ handle: FUNCTION }),
   select: v.object({ selector: FUNCTION, isEqual: FUNCTION }),
 
-  actors: reads({ type: PATH_SEGMENT }, { ...settings(FILTERS), ...PAGE }),
+  actors: reads({ type: PATH_SEGMENT }, { ...settings(SELECTORS), ...PAGE }),
   'actors.count': v.object({ argument: v.undefined('left out; pass filters and options to actors()') }),
   'actors.replace': v.object({ state: STATE, ...BULK }),
   'actors.fire': BULK_REPAIR,

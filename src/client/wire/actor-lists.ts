@@ -1,17 +1,64 @@
 import type { Json } from '../../../machines/json.ts';
+import { fromJson } from '../../../machines/parse-json.ts';
 import type { ActorStatus } from '../../../machines/server/actor-requests.ts';
+import { isActiveIn, parseStatePath } from '../../core/util/state-paths.ts';
+
+/** What all actors in a group of a store share. `value` is JSON, and `version` is empty for none. */
+type Group = {
+  readonly value: string;
+  readonly status: ActorStatus;
+  readonly version: string;
+  readonly isRetrying: boolean;
+};
+
+/** An entry of `FILTERS`. `takes` selects the parser and the checks of its value. A `flag` takes only `true`. */
+export type Filter = { readonly help: string } & (
+  | { readonly takes: 'word' | 'text' | 'status' | 'flag'; matches(group: Group, text: string): boolean }
+  | {
+      readonly takes: 'time';
+      /** The words that the console shows before the duration. */
+      readonly label: string;
+      /**
+       * Gets the time that lies the given duration ago, and returns a test of when an actor entered its state. All
+       * actors that the other filters select are then read. `oldest` reads only those up to that time, oldest first,
+       * from the stores' index by age.
+       */
+      readonly matches: 'oldest' | ((cutoffMs: number) => (sinceMs: number) => boolean);
+    }
+);
 
 /**
- * The filters of lists, counts and bulk repairs, besides those on indexed fields. Query parameters, OpenAPI, client,
- * command line and console derive from this table. A `flag` takes only `true`.
+ * The filters of lists, counts and bulk repairs, besides those on indexed fields. Query parameters, matching, OpenAPI,
+ * the client's checks, command line and console derive from this table.
  */
 export const FILTERS = {
-  state: { takes: 'text', help: 'in this state, such as paid or shipping.packed' },
-  status: { takes: 'status', help: 'active, paused, done, or error for suspended actors' },
-  version: { takes: 'text', help: 'stored by this version of the machine; "" for none' },
-  olderThan: { takes: 'time', help: 'in the same state for this long, such as 90s, 2h or 30d' },
-  retrying: { takes: 'flag', help: 'active, and retrying an invocation that has failed' },
-} as const;
+  state: {
+    takes: 'word',
+    help: 'in this state, such as paid or shipping.packed',
+    matches: ({ value }, path) => isActiveIn(fromJson(value), parseStatePath(path)),
+  },
+  status: {
+    takes: 'status',
+    help: 'active, paused, done, or error for suspended actors',
+    matches: ({ status }, text) => status === text,
+  },
+  version: {
+    takes: 'text',
+    help: 'stored by this version of the machine; "" for none',
+    matches: ({ version }, text) => version === text,
+  },
+  olderThan: {
+    takes: 'time',
+    help: 'in the same state for this long, such as 90s, 2h or 30d',
+    label: 'longer than',
+    matches: 'oldest',
+  },
+  retrying: {
+    takes: 'flag',
+    help: 'active, and retrying an invocation that has failed',
+    matches: ({ isRetrying }) => isRetrying,
+  },
+} as const satisfies { readonly [name: string]: Filter };
 
 export type FilterName = keyof typeof FILTERS;
 export const FILTER_NAMES = Object.keys(FILTERS) as readonly FilterName[];

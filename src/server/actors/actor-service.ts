@@ -2,14 +2,15 @@ import type { Observable } from 'rxjs';
 import type { Json } from '../../../machines/json.ts';
 import type { JsonText } from '../../../machines/json-text.ts';
 import { fromJson } from '../../../machines/parse-json.ts';
-import type {
-  CountGroup,
-  FilterName,
-  FilterTexts,
-  ListItem,
-  StateSummary,
+import {
+  type CountGroup,
+  FILTER_NAMES,
+  FILTERS,
+  type Filter,
+  type FilterTexts,
+  type ListItem,
+  type StateSummary,
 } from '../../client/wire/actor-lists.ts';
-import { isActiveIn, parseStatePath } from '../../core/util/state-paths.ts';
 import type { ClusterFormat } from '../../core/wire/format.ts';
 import type { ActorRow, ActorSummary, OutboxMessage } from '../wire/actor-changes.ts';
 import type { FieldCondition } from '../wire/index-entries.ts';
@@ -141,8 +142,11 @@ export type ChangeSink = {
   readonly needsOnlyStates?: boolean;
 };
 
-/** A filter for listing or counting actors. An actor must match every field that is set. */
-export type ActorFilter = Pick<FilterTexts, SummaryFilter> & {
+/**
+ * A filter for listing or counting actors. An actor must match every field that is set. The filters that take a time
+ * reach a store only as `beforeMs`.
+ */
+export type ActorFilter = FilterTexts & {
   /** Matches actors that entered their current state at or before this time, in Unix milliseconds. */
   readonly beforeMs?: number | undefined;
   /** One or more conditions on indexed fields. */
@@ -169,20 +173,12 @@ export function describeSummary(
   };
 }
 
-type SummaryFilter = Exclude<FilterName, 'olderThan'>;
-
-const FILTER_MATCHERS: Record<SummaryFilter, (summary: ActorSummary, text: string) => boolean> = {
-  state: ({ value }, text) => isActiveIn(fromJson(value), parseStatePath(text)),
-  status: ({ status }, text) => status === text,
-  version: ({ version }, text) => version === text,
-  retrying: ({ isRetrying }) => isRetrying,
-};
-
 /** Reports whether an actor summary matches the filter. The filter's `beforeMs` and `where` are not checked here. */
 export function matchesFilter(filter: ActorFilter, summary: ActorSummary): boolean {
-  return Object.entries(FILTER_MATCHERS).every(([name, matches]) => {
-    const text = filter[name as SummaryFilter];
-    return text === undefined || matches(summary, text);
+  return FILTER_NAMES.every((name) => {
+    const entry: Filter = FILTERS[name];
+    const text = filter[name];
+    return text === undefined || entry.takes === 'time' || entry.matches(summary, text);
   });
 }
 

@@ -81,7 +81,11 @@ const BASE = command(
 for (const [name, { takes, help }] of Object.entries(FILTERS)) {
   if (takes === 'status')
     BASE.option(`${flagOf(name)} <status>`, 'active, paused, suspended or done', parseStatus);
-  else BASE.option(takes === 'flag' ? flagOf(name) : `${flagOf(name)} <${takes}>`, help);
+  else
+    BASE.option(
+      takes === 'flag' ? flagOf(name) : `${flagOf(name)} <${takes === 'time' ? 'time' : 'text'}>`,
+      help,
+    );
 }
 
 const ACTORS = BASE.option(
@@ -212,14 +216,20 @@ function checkedAction(word: string | undefined, operands: readonly string[], gi
   return action;
 }
 
+function checkFilter(name: FilterName, value: Options[FilterName]): void {
+  const { takes, help } = FILTERS[name];
+  if (takes === 'word' && value === '')
+    throw new UsageError(`${flagOf(name)} is empty`, `it selects actors ${help}`);
+  // "30" would mean milliseconds, and select nearly all actors.
+  if (takes === 'time' && value !== undefined && (durationOf(value) === null || !/[a-z]/i.test(`${value}`)))
+    throw new UsageError(`${flagOf(name)} is "${value}"`, `it takes ${DURATIONS.replace(/^.*?, or /, '')}`);
+}
+
 function sessionOf(given: Options): Session {
-  const { via, olderThan } = given;
+  const { via } = given;
   if (via === undefined)
     throw new UsageError('--via is missing', 'pass the address of a node, such as http://127.0.0.1:7070');
-  if (given.state === '') throw new UsageError('--state is empty', 'name a state, such as paid');
-  // "30" would mean milliseconds, and select nearly all actors.
-  if (olderThan !== undefined && (durationOf(olderThan) === null || !/[a-z]/i.test(`${olderThan}`)))
-    throw new UsageError(`--older-than is "${olderThan}"`, `it takes ${DURATIONS.replace(/^.*?, or /, '')}`);
+  for (const name of FILTER_NAMES) checkFilter(name, given[name]);
   const address = readHttpAddress('--via', via, given);
   const deadlineMs = 1000 * given.timeoutS;
   // There is no other node to ask, so an attempt may take all the time.

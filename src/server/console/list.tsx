@@ -1,7 +1,8 @@
 import { useEffect, useRef, useState } from 'preact/hooks';
-import type { BulkResult, ListItem } from '../../client/wire/actor-lists.ts';
+import { type BulkResult, FILTERS, type FilterName, type ListItem } from '../../client/wire/actor-lists.ts';
 import type { StateValue } from '../../core/trace/format.ts';
 import { counted } from '../../core/util/format.ts';
+import { parseStatePath } from '../../core/util/state-paths.ts';
 import { durationOf } from '../util/duration.ts';
 import { actorPathOf, change, request, useAction, useResponse } from './api.ts';
 import { ageText, spanText } from './clock.ts';
@@ -171,9 +172,10 @@ function useIncompatibility({ type, hash, version }: Chart, item: ListItem<State
 }
 
 function describeFilter(name: string, text: string): string {
-  if (name === 'state') return text;
-  if (name === 'olderThan') return `longer than ${spanText(durationOf(text) ?? 0)}`;
+  if (name === 'state') return parseStatePath(text).join('.');
   if (name.startsWith('where.')) return `${name.slice('where.'.length)} = ${text}`;
+  const entry = FILTERS[name as FilterName];
+  if (entry.takes === 'time') return `${entry.label} ${spanText(durationOf(text) ?? 0)}`;
   return text === 'true' ? name : `${name} ${text}`;
 }
 

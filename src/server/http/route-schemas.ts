@@ -55,7 +55,7 @@ function derive(schema: GenericSchema): Schema {
 const pageOf = (item: Schema, next: Schema, more = {}) =>
   fields({ items: listOf(item), next: orNull(next), index: INDEX, ...more });
 
-const FILTER_SCHEMAS = { text: TEXT, time: TEXT, status: STATUS, flag: { ...FLAG, const: true } };
+const FILTER_SCHEMAS = { word: TEXT, text: TEXT, time: TEXT, status: STATUS, flag: { ...FLAG, const: true } };
 const FILTER_PARAMETERS = Object.fromEntries(
   Object.entries(FILTERS).map(([name, { takes, help }]) => [
     name,

@@ -8,6 +8,7 @@ import { type Caller, showListed } from '../http/disclosure.ts';
 import { malformed, unavailable } from '../util/http-error.ts';
 import { type FieldCondition, matchesField } from '../wire/index-entries.ts';
 import { timeField } from '../wire/stored-actors.ts';
+import type { TimeTest } from './actor-filters.ts';
 
 /** Lists and counts actors. The store uses one index; this file applies the other filters and the `authorize` hook. */
 
@@ -16,6 +17,7 @@ export type Selection = {
   readonly caller: Caller;
   readonly type: string;
   readonly filter: ActorFilter;
+  readonly timeTests: readonly TimeTest[];
   /** The highest commit index that the client has seen, or null for a linearizable read. */
   readonly seen: number | null;
   /** Reports whether the client has disconnected. */
@@ -89,7 +91,7 @@ export async function listActors(selection: Selection, options: ListOptions): Pr
   return { items: items.slice(0, limit), hasMore: last.hasMore || items.length > limit, index: last.index };
 }
 
-/** Counts actors by state value, status and version. With `where` conditions, it must scan all matching actors. */
+/** Counts actors by state value, status and version. With `where` or `timeTests`, it must scan the actors. */
 export async function countActors(
   selection: Selection,
 ): Promise<{ readonly groups: readonly CountGroup[]; readonly index: number }> {
@@ -102,7 +104,7 @@ export async function countActors(
     groups.set(key, { ...shared, since: oldest, count: known.count + count });
   };
   let index = 0;
-  if (filter.where === undefined) {
+  if (filter.where === undefined && selection.timeTests.length === 0) {
     // Merge the store's groups, because the store also separates actors by the code that indexed them.
     const counted = await caller.actors.counts(type, filter, seen);
     for (const group of counted.groups) add(group);
@@ -127,8 +129,9 @@ async function* scan(selection: Selection, options: ListOptions): AsyncGenerator
   const matches = (found: FoundActor | null): found is FoundActor =>
     found !== null &&
     (found.actor.since ?? 0) <= beforeMs &&
+    selection.timeTests.every((test) => test(found.actor.since ?? 0)) &&
     (where ?? []).every((condition) => matchesField(found.actor.fields, condition));
-  // With `olderThan`, a cursor must have the form `TIME/ID`. A `where` lookup is sorted by id, so add a dummy time.
+  // With `beforeMs`, a cursor must have the form `TIME/ID`. A `where` lookup is sorted by id, so add a dummy time.
   const agePrefix = where !== undefined && Number.isFinite(beforeMs) ? `${timeField(0)}/` : '';
   let after = options.after?.slice(agePrefix.length) ?? null;
   const maxLimit = caller.ask === null ? Number.POSITIVE_INFINITY : HOOKED_PAGE_SIZE;

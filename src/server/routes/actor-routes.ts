@@ -3,11 +3,11 @@ import { ERROR } from '../../../machines/error-codes.ts';
 import type { JsonText } from '../../../machines/json-text.ts';
 import { toJson } from '../../../machines/json-text.ts';
 import { REPAIR_NAMES, REQUESTS, type Repair } from '../../../machines/server/actor-requests.ts';
-import { FILTER_NAMES, FILTERS, type FilterTexts, pickFilters } from '../../client/wire/actor-lists.ts';
+import { FILTER_NAMES } from '../../client/wire/actor-lists.ts';
 import { RICH_JSON } from '../../client/wire/rich-json.ts';
 import { wallMs } from '../../core/host/clock.ts';
 import { isFields } from '../../core/wire/values.ts';
-import type { ActorFilter, FoundActor } from '../actors/actor-service.ts';
+import type { FoundActor } from '../actors/actor-service.ts';
 import { parseBody, reviveBody, type ValueText } from '../actors/model/bodies.ts';
 import { nameOf } from '../actors/model/record.ts';
 import { toRichJson } from '../actors/model/tagged-json.ts';
@@ -32,7 +32,6 @@ import { LIMITS } from '../http/limits.ts';
 import { addClientResource, addResource, type Handlers, type RouteContext } from '../http/route-context.ts';
 import { formatPage, parseCondition, parsePage, withConditions } from '../http/route-helpers.ts';
 import { QUERIES } from '../http/route-schemas.ts';
-import { DURATIONS, durationOf } from '../util/duration.ts';
 import { HttpError, malformed } from '../util/http-error.ts';
 import { encodeRow } from '../wire/actor-encoding.ts';
 import {
@@ -40,11 +39,11 @@ import {
   admit,
   callActor,
   checkState,
-  checkStatus,
   readActor,
   readExport,
   requireType,
 } from './actor-calls.ts';
+import { parseFilters } from './actor-filters.ts';
 import {
   checkEscapes,
   checkWhere,
@@ -320,49 +319,13 @@ async function history(caller: Caller, request: FastifyRequest, reply: FastifyRe
 }
 
 /**
- * Parses a request's actor filter and pagination cursor. The `olderThan` filter is converted to a cutoff time once, and
- * the cursor carries that time to later pages. If the cutoff advanced with each page, a slow bulk update could select
- * actors that it has already changed.
- */
-function parseSelection(
-  { actors }: Caller,
-  query: FilterTexts,
-  given: string | null,
-): { readonly filter: ActorFilter; readonly after: string | null; buildCursor(position: string): string } {
-  for (const name of FILTER_NAMES) {
-    const { takes } = FILTERS[name];
-    if (takes === 'status') checkStatus(query[name]);
-    if (takes === 'flag' && (query[name] ?? 'true') !== 'true')
-      throw malformed(`${name} is ${JSON.stringify(query[name])}; it takes only true`);
-  }
-  const { olderThan, ...filter } = pickFilters(query);
-  if (olderThan === undefined) return { filter, after: given, buildCursor: (id) => id };
-  const ageMs = durationOf(olderThan);
-  if (ageMs === null) throw malformed(`olderThan is ${JSON.stringify(olderThan)}; it takes ${DURATIONS}`);
-  const [, first, after = null] = /^(\d+)\/(\d+\/.+)$/s.exec(given ?? '') ?? [];
-  if (given !== null && after === null)
-    throw malformed(
-      `after is ${JSON.stringify(given)}; with olderThan it takes the "next" of the previous page`,
-    );
-  const beforeMs = Math.min(
-    Math.max(0, Math.floor((actors.wallMs ?? wallMs)() - ageMs)),
-    Number(first ?? Number.POSITIVE_INFINITY),
-  );
-  return {
-    filter: { ...filter, beforeMs },
-    after,
-    buildCursor: (position) => `${beforeMs}/${position}`,
-  };
-}
-
-/**
  * Authorizes a list or count request, and returns its actor type and filter.
  * @throws HttpError 401 or 403 if the `authorize` hook denies it, 404 for an unknown type, and 400 for an unknown index
  */
 async function select(
   caller: Caller,
   action: 'list' | 'count',
-  filter: ActorFilter,
+  { filter, timeTests }: Pick<Selection, 'filter' | 'timeTests'>,
   request: FastifyRequest,
 ): Promise<Selection> {
   const type = await requireType(caller, readType(request));
@@ -375,6 +338,7 @@ async function select(
     caller,
     type: type.name,
     filter: where.length === 0 ? filter : { ...filter, where },
+    timeTests,
     seen: parseSeenIndex(request),
     isAbandoned: () => request.socket.destroyed,
   };
@@ -389,8 +353,8 @@ async function list(
   const query = parseQuery(request, QUERIES.list);
   const [isCount, isStored] = [parseFlag(query.count, 'count'), parseFlag(query.stored, 'stored')];
   const { limit, after: given } = parsePage(request);
-  const { filter, after, buildCursor } = parseSelection(caller, query, given);
-  const selection = await select(caller, isCount ? 'count' : 'list', filter, request);
+  const { after, buildCursor, ...filters } = parseFilters(query, given, (caller.actors.wallMs ?? wallMs)());
+  const selection = await select(caller, isCount ? 'count' : 'list', filters, request);
   if (!isCount) {
     if (isStored) {
       routes.authorize(request, 'read');
@@ -416,8 +380,8 @@ async function repairAll(caller: Caller, request: FastifyRequest): Promise<objec
   const actor = readType(request);
   const query = parseQuery(request, QUERIES.bulk);
   const { limit, after: given } = parsePage(request);
-  const { filter, after, buildCursor } = parseSelection(caller, query, given);
-  const selection = await select(caller, 'list', filter, request);
+  const { after, buildCursor, ...filters } = parseFilters(query, given, (caller.actors.wallMs ?? wallMs)());
+  const selection = await select(caller, 'list', filters, request);
   const body = parseRichBody(request);
   const { action, ...fields } = isFields(body) ? body : { action: null };
   const type = action === 'delete' ? 'remove' : REPAIR_NAMES.find((name) => name === action);

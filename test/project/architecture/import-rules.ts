@@ -223,7 +223,7 @@ export const IMPORT_RULES: readonly IForbiddenRuleType[] = [
       pathNot: [
         ...CLIENT,
         '^machines/(json|json-text|parse-json|server/actor-requests|session/(session\\.machine|token))\\.ts$',
-        '^src/core/util/(class-name|transient-map)\\.ts$',
+        '^src/core/util/(class-name|state-paths|transient-map)\\.ts$',
         packages('rxjs', 'valibot', 'xstate'),
       ],
     },
