@@ -20,13 +20,8 @@ import type { Outcome } from '../../wire/operations.ts';
 import { DELETED_VIEW } from '../../wire/stored-actors.ts';
 import type { CommittedChange, DeferredText, RecordedChange } from './change-history.ts';
 import type { RaftActors } from './raft-actors.ts';
-import type {
-  ActorGroup,
-  ActorListing,
-  ActorTables,
-  AgedActor,
-  AppliedChange,
-} from './state/actor-tables.ts';
+import type { ActorGroup, ActorListing, AgedActor } from './state/actor-listing.ts';
+import type { ActorTables, AppliedChange } from './state/actor-tables.ts';
 import type { VerifiedDelta } from './state/actor-texts.ts';
 
 /** Provides read access to the committed actor state on the local node. It never runs user code. */

@@ -36,7 +36,8 @@ import {
 } from '../../wire/operations.ts';
 import { DueTimers } from '../due-timers.ts';
 import { ForwardedRequests } from '../forwarded-requests.ts';
-import type { ActorListing, AppliedChange } from './state/actor-tables.ts';
+import type { ActorListing } from './state/actor-listing.ts';
+import type { AppliedChange } from './state/actor-tables.ts';
 import type { ActorHooks, ServedReplica } from './state/served-state.ts';
 
 /**

@@ -28,7 +28,9 @@ import type { Outcome, RestoreOperation } from '../../../wire/operations.ts';
 import type { KeyStore } from '../keys/key-store.ts';
 import { LEASE_COUNTERS } from '../keys/lease-items.ts';
 import { LEASE_PAGE_PREFIX, listLeases } from '../keys/lease-table.ts';
-import { ACTOR_PREFIXES, ACTORS_PREFIX, type ActorTables, toBackupRecords } from './actor-tables.ts';
+import { toBackupRecords } from './actor-backup.ts';
+import { ACTOR_PREFIXES, ACTORS_PREFIX } from './actor-items.ts';
+import type { ActorTables } from './actor-tables.ts';
 import { createRecordEncoder, EXPIRY_PREFIX, loadClientRecord, REQUESTS_PREFIX } from './idempotency.ts';
 import { OUTBOX_PREFIX } from './outbox-tables.ts';
 

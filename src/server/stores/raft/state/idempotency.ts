@@ -27,7 +27,7 @@ import {
   trimOutcome,
 } from '../../../wire/idempotency.ts';
 import { type IdempotencyKey, isPlainKey, type Outcome } from '../../../wire/operations.ts';
-import { isDeletedSince } from './actor-tables.ts';
+import { isDeletedSince } from './actor-items.ts';
 import { hasKeyedMessage } from './outbox-tables.ts';
 
 /** The idempotency records of one client. */
