@@ -426,7 +426,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'space: a stalled snapshot keeps its records',
-    file: 'src/server/stores/raft/network-node.ts',
+    file: 'src/server/stores/raft/space-reclaimer.ts',
     search: 'this.#restartTransfers(disk);',
     replace: 'void disk;',
     test: 'test/server/full-disk.test.ts',
@@ -434,7 +434,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'space: every attempt at a snapshot has the same limit',
-    file: 'src/server/stores/raft/network-node.ts',
+    file: 'src/server/stores/raft/space-reclaimer.ts',
     search: 'this.#transferRestarts += 1;',
     replace: '',
     test: 'test/server/full-disk.test.ts',

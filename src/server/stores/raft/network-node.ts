@@ -22,7 +22,6 @@ import { emit, listen } from '../../../core/runtime/chart-actor.ts';
 import { FAILURE_DETECTOR_TIMERS, type Ports, type Timers } from '../../../core/runtime/ports.ts';
 import type { DiskUse } from '../../../core/storage/files/disk-space.ts';
 import type { Tracer } from '../../../core/trace/tracer.ts';
-import { formatBytes } from '../../../core/util/format.ts';
 import type { Notice } from '../../../core/wire/notice.ts';
 import type { StoreResponse } from '../../actors/actor-service.ts';
 import type { Executor } from '../../actors/executor/executor.ts';
@@ -49,6 +48,7 @@ import { QuorumSpace } from './quorum-space.ts';
 import { checkReadiness, describeRemoval, findStreamObstacle } from './readiness.ts';
 import { isOutvoted, Scrubber } from './scrubber.ts';
 import type { Invitation, ServedNode } from './served-node.ts';
+import { SpaceReclaimer } from './space-reclaimer.ts';
 
 export type NetworkNodeOptions = {
   readonly id: string;
@@ -90,12 +90,6 @@ type Clock = Pick<ClusterPorts, 'nowMs' | 'wallMs' | 'defer'> & {
  */
 const REQUEST_MS = 5000;
 const POLL_MS = 50;
-/** A history of keys up to this size stays even on a full disk. */
-const KEPT_HISTORY_BYTES = 256 * 1024;
-/** Backups and snapshot transfers may keep this much replaced data even on a full disk. */
-const KEPT_PINNED_BYTES = 1024 * 1024;
-/** Snapshot transfers that had to start again may keep more, up to this share of the disk. */
-const MAX_TRANSFER_SHARE = 1 / 8;
 /** At shutdown, the maximum time to wait for a checkpoint that saves the next start much work. */
 const LAST_CHECKPOINT_MS = 10_000;
 /**
@@ -123,6 +117,7 @@ export class NetworkNode extends ClusterNode implements ServedNode {
   readonly #health: HealthMonitor;
   readonly #deletions: DeletionCapacity;
   readonly #quorumSpace: QuorumSpace;
+  readonly #reclaimer: SpaceReclaimer;
   readonly #purger: Purger;
   readonly #gate: GrowthGate;
   readonly #scrubber: Scrubber;
@@ -132,12 +127,9 @@ export class NetworkNode extends ClusterNode implements ServedNode {
   readonly #nowMs: () => number;
   /** The pending calls to `reaches`. Each is resolved once its log index has been applied. */
   readonly #waiting = new Set<{ readonly index: number; readonly resolve: (reached: boolean) => void }>();
-  #isFreeingHistory = false;
-  /** How often a lack of space has restarted snapshot transfers, since no follower last needed one. */
-  #transferRestarts = 0;
 
   constructor(options: NetworkNodeOptions) {
-    const { id, voters, joins, storage, transport, types, executor, maxPromises, settings } = options;
+    const { id, voters, storage, transport, executor, maxPromises } = options;
     const { space = null, isManualInit = false, heapBytes = HEAP_LIMIT_BYTES, simulated } = options;
     const streams = simulated?.streams ?? new NodeStreams();
     const syncs = new Subject<number>();
@@ -159,14 +151,8 @@ export class NetworkNode extends ClusterNode implements ServedNode {
         measure: (measurement) => measurements.next(measurement),
       },
       {
-        workload: 'ryw-kv',
-        joins,
-        seed: options.seed ?? freshSeed(),
-        nonce: freshSeed(),
-        epochNonce: freshSeed(),
-        requests: { deadlineMs: REQUEST_MS },
-        rywWaitMs: REQUEST_MS / 5,
-        hasSpaceForCheckpoint: () => this.#hasSpaceForCheckpoint(),
+        ...chooseSettings(options),
+        hasSpaceForCheckpoint: () => this.#reclaimer.hasSpaceForCheckpoint(),
         heapBytes,
         ...(space && {
           measureFreeSpace: () => ({
@@ -177,10 +163,6 @@ export class NetworkNode extends ClusterNode implements ServedNode {
           getHeadroomBytes: () => this.#quorumSpace.lowestHeadroomBytes,
         }),
         findDeletionLimit: () => this.#findDeletionLimit(),
-        settings: { bootstrap: 'all', ...settings },
-        types,
-        store: { mode: 'lww', incarnationId: randomId(), gossipIntervalMs: 500, tombstoneGraceMs: 0 },
-        open: () => {},
         ...simulated?.options,
       },
       streams,
@@ -214,6 +196,19 @@ export class NetworkNode extends ClusterNode implements ServedNode {
       notify,
     });
     this.#quorumSpace = new QuorumSpace(id, replica, this.#health);
+    this.#reclaimer = new SpaceReclaimer({
+      id,
+      replica,
+      health: this.#health,
+      quorumSpace: this.#quorumSpace,
+      deletions,
+      scrubber,
+      storage: storage.disk,
+      backupAborts: this.backupAborts,
+      isLeader: () => this.status().role === 'leader',
+      dropHistory: () => this.#dropHistory(),
+      notify,
+    });
     this.#purger = new Purger({
       id,
       replica,
@@ -253,8 +248,7 @@ export class NetworkNode extends ClusterNode implements ServedNode {
     this.#deletions.haltIfChangesFillHeap();
     this.#gate.countApplied(bytes);
     this.#idleCheckpoints?.countApplied(entries.length, bytes);
-    this.#freeHistory();
-    this.#freePinnedRecords();
+    this.#reclaimer.reclaim();
     const index = this.replica.stateMachine.revision;
     for (const waiting of this.#waiting)
       if (waiting.index <= index && this.#waiting.delete(waiting)) waiting.resolve(true);
@@ -297,10 +291,7 @@ export class NetworkNode extends ClusterNode implements ServedNode {
       this.#idleCheckpoints?.tick(this.#nowMs());
       if (this.#compactor !== null) this.#watchScrubs();
       if (this.#options.space) this.replica.saveCommitIndex();
-      this.#freeHistory();
-      const { progress } = this.replica.raft.snapshot.context;
-      if (Object.values(progress).every(({ state }) => state !== 'snapshot')) this.#transferRestarts = 0;
-      this.#freePinnedRecords();
+      this.#reclaimer.tick();
       this.#purger.tick();
     });
   }
@@ -313,75 +304,6 @@ export class NetworkNode extends ClusterNode implements ServedNode {
     else if (isDue && role === 'leader') void this.request({ type: SCRUB }, 0);
     if (latest === undefined || !isOutvoted(latest, membership, (node) => this.#health.scrubOf(node))) return;
     this.replica.haltAsDiverged(latest.index);
-  }
-
-  /** Drops the history of keys when it takes more space than the majority has left. It holds the deleted values, too. */
-  #freeHistory(): void {
-    if (this.#isFreeingHistory || this.#historyFits(this.#quorumSpace.findLimitingDisk()?.disk)) return;
-    if (this.status().role !== 'leader') return;
-    this.#isFreeingHistory = true;
-    void this.#dropHistory().finally(() => {
-      this.#isFreeingHistory = false;
-    });
-  }
-
-  /**
-   * A backup, a scrub or a snapshot transfer keeps the data that is replaced while it runs. Ends them when that takes more
-   * space than this node has left. Transfers come last, because the cluster has one copy less until they finish.
-   */
-  #freePinnedRecords(): void {
-    const disk = this.#health.ownDisk;
-    if (disk === undefined) return;
-    if (this.#pinsTooMuch(disk, KEPT_PINNED_BYTES)) this.#endBackups(disk);
-    // On a nearly full disk, a few writes would otherwise end every attempt.
-    const keptBytes = Math.min(
-      KEPT_PINNED_BYTES * 2 ** this.#transferRestarts,
-      MAX_TRANSFER_SHARE * disk.totalBytes,
-    );
-    if (this.#pinsTooMuch(disk, keptBytes)) this.#restartTransfers(disk);
-  }
-
-  #pinsTooMuch({ fileBytes, reusableBytes, headroomBytes }: DiskUse, keptBytes: number): boolean {
-    const { pinnedBytes = 0 } = this.#options.storage.disk;
-    // After a snapshot has replaced the state, the size of the old one is not known. It is at most that of all data.
-    return pinnedBytes > keptBytes && Math.min(pinnedBytes, fileBytes - reusableBytes) > headroomBytes;
-  }
-
-  #endBackups(disk: DiskUse): void {
-    this.#scrubber.end();
-    if (!this.backupAborts.observed) return;
-    const text = `${this.id} has ended a backup, ${describePinnedData(disk)}; read the backup faster, repeat it under less load, or enlarge the disk`;
-    emit(this.#streams.notices, { kind: 'disk full', text });
-    emit(this.backupAborts, text);
-  }
-
-  #restartTransfers(disk: DiskUse): void {
-    const followers = this.replica.restartSnapshots();
-    if (followers.length === 0) return;
-    this.#transferRestarts += 1;
-    const text =
-      `${this.id} has restarted its snapshot for ${followers.join(' and ')}, ${describePinnedData(disk)}; ` +
-      'if this repeats, speed up the link, reduce the writes, or enlarge the disk';
-    emit(this.#streams.notices, { kind: 'disk full', text });
-  }
-
-  /**
-   * A checkpoint writes the history's copies of deleted values before it frees the originals. So it waits until the
-   * leader has dropped a history that does not fit. A node cannot drop its own, because all must have the same. If
-   * the history fits on a majority, it stays, and the checkpoint uses this node's reserve.
-   *
-   * It also waits if the disk has lost the space for deletions that the leader has accepted. The node then stays up.
-   */
-  #hasSpaceForCheckpoint(): boolean {
-    const disk = this.#health.measureDisk();
-    if (disk === undefined) return true;
-    const historyFits =
-      this.#historyFits(disk) || this.#historyFits(this.#quorumSpace.findLimitingDisk()?.disk);
-    return historyFits && !this.#deletions.lacksSpace;
-  }
-
-  #historyFits(disk: DiskUse | undefined): boolean {
-    return disk === undefined || this.keys.history.bytes <= Math.max(disk.headroomBytes, KEPT_HISTORY_BYTES);
   }
 
   #dropHistory(): Promise<StoreResponse> {
@@ -559,8 +481,21 @@ export class NetworkNode extends ClusterNode implements ServedNode {
   }
 }
 
-function describePinnedData({ headroomBytes }: DiskUse): string {
-  return `because the data that was replaced during it takes more than the ${formatBytes(headroomBytes)} that its disk has left`;
+/** The options of the `ClusterNode` that do not depend on the running node. */
+function chooseSettings({ joins, seed, settings, types }: NetworkNodeOptions) {
+  return {
+    workload: 'ryw-kv',
+    joins,
+    seed: seed ?? freshSeed(),
+    nonce: freshSeed(),
+    epochNonce: freshSeed(),
+    requests: { deadlineMs: REQUEST_MS },
+    rywWaitMs: REQUEST_MS / 5,
+    settings: { bootstrap: 'all', ...settings },
+    types,
+    store: { mode: 'lww', incarnationId: randomId(), gossipIntervalMs: 500, tombstoneGraceMs: 0 },
+    open: () => {},
+  } satisfies Partial<ClusterNodeOptions>;
 }
 
 function createHostClock(expectsLateMessages: (delays: number) => boolean): Clock {
