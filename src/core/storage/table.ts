@@ -178,19 +178,31 @@ export function openState<V>(
   strings: StringReader<V>,
   onClose: () => void,
 ): SnapshotReader {
-  const table = stateTable(state.generation);
-  const largeGroups = new Map<string, LongNameGroup>();
   const { get, getElement } = createLookups(engine, codec, state, strings);
+  const { read, readAll } = createChunkReads(engine, codec, checkpoint, state, tallies);
+  const scan = createScan(engine, codec, state, get);
+  return {
+    checkpoint,
+    count: state.count,
+    bytes: state.bytes,
+    get,
+    getElement,
+    scan,
+    read,
+    readAll,
+    close: onClose,
+  };
+}
 
-  /**
-   * An item of a later checkpoint counts as removed, so that a reader can pause between any number of those. Returns
-   * null for an incomplete record of an aborted checkpoint.
-   */
-  function decodeVersion(record: readonly [key: Key, value: V]): ScannedItem | null {
-    if (isValidBatch(batchOf(record[0]), state)) return decodeItemRecord(codec, record);
-    const content = codec.decode(...record);
-    return Array.isArray(content) ? [content[0] as string, undefined] : null;
-  }
+/** Reads all items in chunks, and verifies them against their tally. */
+function createChunkReads<V>(
+  engine: Engine<V>,
+  codec: Codec<V>,
+  checkpoint: Checkpoint,
+  state: Superblock['state'],
+  tallies: Map<string, Tally>,
+): Pick<SnapshotReader, 'read' | 'readAll'> {
+  const table = stateTable(state.generation);
 
   function readChunk(after: string | null, maxBytes: number, tallyCheck: TallyCheck | null): Chunk {
     const items: StateItem[] = [];
@@ -202,7 +214,7 @@ export function openState<V>(
         skippedBytes += SKIP_OVERHEAD_BYTES + UNDECODED_SHARE * size;
         if (skippedBytes <= CHUNK_BYTES) continue;
       }
-      const item = decodeVersion(record);
+      const item = decodeVersion(codec, state, record);
       if (item === null) continue;
       if (item[1] === undefined) {
         skippedBytes += SKIP_OVERHEAD_BYTES + size;
@@ -242,13 +254,26 @@ export function openState<V>(
     } while (after !== null);
   }
 
+  return { read, readAll };
+}
+
+/** Lists items in the order of their names. That takes sorting where long names share a prefix. */
+function createScan<V>(
+  engine: Engine<V>,
+  codec: Codec<V>,
+  state: Superblock['state'],
+  get: SnapshotReader['get'],
+): SnapshotReader['scan'] {
+  const table = stateTable(state.generation);
+  const largeGroups = new Map<string, LongNameGroup>();
+
   function* scan(prefix: string, from: string): Iterable<ScannedItem> {
     for (let range = prefixRange(table, prefix, from); range.from < range.to; ) {
       let groupPrefix: string | null = null;
       for (const record of latestVersions(engine, range, state, true)) {
         groupPrefix = longNamePrefixOf(table, record[0]);
         if (groupPrefix !== null) break;
-        const item = decodeVersion(record);
+        const item = decodeVersion(codec, state, record);
         if (item !== null && item[0] >= from && item[0].startsWith(prefix)) yield item;
       }
       if (groupPrefix === null) return;
@@ -276,24 +301,28 @@ export function openState<V>(
       group.nextKey = withoutBatch(record[0]);
       if (count === SORT_STEP.names) return true;
       count += 1;
-      const item = decodeVersion(record);
+      const item = decodeVersion(codec, state, record);
       if (item !== null) group.names.set(item[0], null);
     }
     group.nextKey = to;
     return false;
   }
 
-  return {
-    checkpoint,
-    count: state.count,
-    bytes: state.bytes,
-    get,
-    getElement,
-    scan,
-    read,
-    readAll,
-    close: onClose,
-  };
+  return scan;
+}
+
+/**
+ * An item of a later checkpoint counts as removed, so that a reader can pause between any number of those. Returns
+ * null for an incomplete record of an aborted checkpoint.
+ */
+function decodeVersion<V>(
+  codec: Codec<V>,
+  state: Superblock['state'],
+  record: readonly [key: Key, value: V],
+): ScannedItem | null {
+  if (isValidBatch(batchOf(record[0]), state)) return decodeItemRecord(codec, record);
+  const content = codec.decode(...record);
+  return Array.isArray(content) ? [content[0] as string, undefined] : null;
 }
 
 /** The key of a version of an item, and its fingerprint; null for the record of a removal. */
