@@ -283,7 +283,7 @@ async function serve(
       output: environment.stdout,
       signals: environment,
       lineLimitBytes: LINE_LIMIT_BYTES,
-      onLines: take,
+      onLines: (lines) => take(lines),
       onEnd(reason) {
         log.info(`${reason}; finishing pending requests, then exiting`);
         node.receive({ type: 'input.ended' });
@@ -324,22 +324,11 @@ async function serve(
         rywWaitMs: options.rywWaitMs,
         settings: options.settings,
         store: { ...options.store, incarnationId: randomId() },
-        open(nodeId, nodeIds, opened, isFirstStart) {
-          if (isFirstStart === false && options.dataDir === undefined)
-            log.warn(describeForgetfulRestart(nodeId));
-          const onResult: typeof opened = (result) => {
-            // Test harnesses show the stderr of a node, but rarely its reply to `init`.
-            if ('refusal' in result) log.error(`--data-dir ${options.dataDir}: ${result.refusal}`);
-            opened('disk' in result ? { ...result, disk: delaying(result.disk) } : result);
-          };
-          storage.open(nodeId, options.joins ? [] : nodeIds, onResult, isFirstStart);
-        },
+        open: createOpener(options, storage, delaying, log),
       },
     );
     let exitCode = 0;
-    const receiver = protocol
-      ? createRawReceiver(log.warn, options.protocol === undefined ? options.workload : undefined)
-      : createReceiver(log.warn, options.workload);
+    const take = createInput(node, { options, protocol, faults, tracer, log });
     node.leaderChanges.pipe(map(describeLeader)).subscribe(log.info);
     node.notices.subscribe(({ kind, text }) => (kind === 'log restored' ? log.info : log.warn)(text));
     if (tracer !== null) node.steps.subscribe((step) => tracer.traceStep(step));
@@ -365,25 +354,63 @@ async function serve(
     function write(src: string, dest: string, body: { readonly [name: string]: Json }): void {
       stdio.write(encode(src, dest, body));
     }
-
-    function take(arrived: readonly Line[]): void {
-      const lines = options.allowFaults ? faults.filterLines(arrived) : arrived;
-      let from = 0;
-      while (node.isAlone && from < lines.length) {
-        handle(lines.slice(from, from + 1));
-        from += 1;
-      }
-      if (from < lines.length) handle(from === 0 ? lines : lines.slice(from));
-    }
-
-    function handle(lines: readonly Line[]): void {
-      for (const event of receiver.receive(lines)) {
-        tracer?.traceReceived(event);
-        node.receive(event);
-      }
-      node.endTurn();
-    }
   });
+}
+
+/** Returns the function that opens the node's storage, once `init` has told the node its name. */
+function createOpener(
+  options: NodeCommandOptions,
+  storage: MaelstromStorage,
+  wrap: (disk: Disk) => Disk,
+  log: Logger,
+): ConstructorParameters<typeof Node>[1]['open'] {
+  return (nodeId, nodeIds, opened, isFirstStart) => {
+    if (isFirstStart === false && options.dataDir === undefined) log.warn(describeForgetfulRestart(nodeId));
+    const onResult: typeof opened = (result) => {
+      // Test harnesses show the stderr of a node, but rarely its reply to `init`.
+      if ('refusal' in result) log.error(`--data-dir ${options.dataDir}: ${result.refusal}`);
+      opened('disk' in result ? { ...result, disk: wrap(result.disk) } : result);
+    };
+    storage.open(nodeId, options.joins ? [] : nodeIds, onResult, isFirstStart);
+  };
+}
+
+type InputParts = {
+  readonly options: NodeCommandOptions;
+  readonly protocol: ProtocolDefinition | undefined;
+  readonly faults: FaultHandler;
+  readonly tracer: NodeTracer | null;
+  readonly log: Logger;
+};
+
+/** Returns the function that decodes a batch of lines from stdin, and passes them to the node. */
+function createInput(
+  node: Node,
+  { options, protocol, faults, tracer, log }: InputParts,
+): (lines: readonly Line[]) => void {
+  const receiver = protocol
+    ? createRawReceiver(log.warn, options.protocol === undefined ? options.workload : undefined)
+    : createReceiver(log.warn, options.workload);
+
+  function take(arrived: readonly Line[]): void {
+    const lines = options.allowFaults ? faults.filterLines(arrived) : arrived;
+    let from = 0;
+    while (node.isAlone && from < lines.length) {
+      handle(lines.slice(from, from + 1));
+      from += 1;
+    }
+    if (from < lines.length) handle(from === 0 ? lines : lines.slice(from));
+  }
+
+  function handle(lines: readonly Line[]): void {
+    for (const event of receiver.receive(lines)) {
+      tracer?.traceReceived(event);
+      node.receive(event);
+    }
+    node.endTurn();
+  }
+
+  return take;
 }
 
 function describeForgetfulRestart(nodeId: string): string {
