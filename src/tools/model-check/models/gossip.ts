@@ -19,7 +19,7 @@ import {
   serializeItem,
   unpackItem,
 } from '../../../core/replica/gossip/items.ts';
-import { createStepper } from '../../../core/runtime/step.ts';
+import { createStepper, type Stepper } from '../../../core/runtime/step.ts';
 import type { EventOutcome, ExternalEvent, Model, Property, Sent } from '../model.ts';
 
 /**
@@ -72,12 +72,58 @@ export function gossipModel(
   register = siblingsRegisterMachine,
 ): Model<Node, Event, GossipWorld> {
   const nodes = Array.from({ length: count }, (_, i) => `n${i + 1}`);
-  const [links, registers] = [createStepper(gossipMachine), createStepper(register)];
+  const links = createStepper(gossipMachine);
   const acquaintedLink = links.step(
     links.start({ intervalMs: 1, startDelayMs: 1, replyTimeoutMs: 1, seed: 1 }).snapshot,
     { type: 'peer.met' },
   ).snapshot;
 
+  return {
+    actors: nodes,
+    // The model has no symmetry, because the names of the nodes order the entries of a version vector.
+    symmetries: [new Map()],
+    shared: { ...limits, current: [] },
+    start: (id) => ({
+      local: {
+        versions: NO_VERSIONS,
+        floor: 0,
+        peers: Object.fromEntries(nodes.filter((name) => name !== id).map((name) => [name, acquaintedLink])),
+      },
+      sent: [],
+      note: null,
+    }),
+    step: createStep(nodes, links, register),
+    timeouts: (_id, { peers }) =>
+      Object.entries(peers).flatMap(([peer, { value }]) =>
+        JSON.stringify(value).includes('idle') ? [] : [{ type: 'reply', peer }],
+      ),
+    externalEvents: (world) => externalEventsOf(nodes, world),
+    record(world, _id, note) {
+      const { value, saw } = note as Note;
+      return {
+        ...world,
+        current: [...world.current.filter((one) => !saw.includes(one)), value].sort((a, b) => a - b),
+      };
+    },
+    view: ({ versions, floor, peers }) => [
+      versions,
+      floor,
+      Object.fromEntries(
+        Object.entries(peers).map(([name, { value, context }]) => [
+          name,
+          [value, { ...context, random: 0, waitMs: 0 }],
+        ]),
+      ),
+    ],
+    show: ({ versions }) => `values ${JSON.stringify(read(versions).map(({ value }) => value))}`,
+    isRepeatable: () => true,
+    properties: listProperties(limits),
+  };
+}
+
+/** The steps of a node that run the chart of its register. */
+function createRegisterSteps(nodes: string[], register: typeof siblingsRegisterMachine) {
+  const registers = createStepper(register);
   const stepRegister = (node: Node, event: Parameters<typeof registers.step>[1]): Node => {
     const { snapshot, effects } = registers.step(
       registers.at(registers.start(undefined).snapshot, { versions: node.versions, vc: null }),
@@ -106,6 +152,17 @@ export function gossipModel(
       node,
     );
 
+  return { stepRegister, ownerOf, mergeItems };
+}
+
+/** What a node does on each event. */
+function createStep(
+  nodes: string[],
+  links: Stepper<typeof gossipMachine>,
+  register: typeof siblingsRegisterMachine,
+): Model<Node, Event, GossipWorld>['step'] {
+  const { stepRegister, ownerOf, mergeItems } = createRegisterSteps(nodes, register);
+
   /** Passes an event to the chart for one peer, or for all. */
   function stepLinks(
     id: string,
@@ -126,134 +183,98 @@ export function gossipModel(
     return { local: { ...node, peers }, sent, note: null };
   }
 
-  return {
-    actors: nodes,
-    // The model has no symmetry, because the names of the nodes order the entries of a version vector.
-    symmetries: [new Map()],
-    shared: { ...limits, current: [] },
-    start: (id) => ({
-      local: {
-        versions: NO_VERSIONS,
-        floor: 0,
-        peers: Object.fromEntries(nodes.filter((name) => name !== id).map((name) => [name, acquaintedLink])),
-      },
-      sent: [],
-      note: null,
-    }),
-    step(id, node, event) {
-      switch (event.type) {
-        case 'write': {
-          const { value, isInformed } = event;
-          const seen = isInformed ? read(node.versions) : [];
-          if (isInformed && seen.length === 0) return [];
-          const context = seen.reduce<VersionVector>((all, { vc }) => join(all, vc), []);
-          const after = stepRegister(node, {
-            type: 'version.write',
-            value,
-            context,
-            client: 'c',
-            owner: ownerOf(id, node),
-          });
-          const note: Note = { value, saw: seen.map((version) => version.value as number) };
-          return [
-            {
-              ...stepLinks(id, after, Object.keys(node.peers), {
-                type: 'items.changed',
-                items: [packItem(itemOf(after))],
-              }),
-              note,
-            },
-          ];
-        }
-        case 'tick':
-        case 'reply':
-          return [stepLinks(id, node, [event.peer], { type: `${event.type}.timeout` })];
-        case 'push':
-          return [{ local: mergeItems(id, node, event.items), sent: [], note: null }];
-        case 'compare': {
-          const { by, round, step, findings } = event;
-          const after = mergeItems(id, node, findings.items);
-          return [
-            stepLinks(id, after, [by], {
-              type: 'step.asked',
-              round,
-              step,
-              response: computeReply(itemsOf(after), findings, round),
+  return (id, node, event) => {
+    switch (event.type) {
+      case 'write': {
+        const { value, isInformed } = event;
+        const seen = isInformed ? read(node.versions) : [];
+        if (isInformed && seen.length === 0) return [];
+        const context = seen.reduce<VersionVector>((all, { vc }) => join(all, vc), []);
+        const after = stepRegister(node, {
+          type: 'version.write',
+          value,
+          context,
+          client: 'c',
+          owner: ownerOf(id, node),
+        });
+        const note: Note = { value, saw: seen.map((version) => version.value as number) };
+        return [
+          {
+            ...stepLinks(id, after, Object.keys(node.peers), {
+              type: 'items.changed',
+              items: [packItem(itemOf(after))],
             }),
-          ];
-        }
-        case 'differ': {
-          const { by, round, step, findings } = event;
-          const after = mergeItems(id, node, findings.items);
-          const found = computeReply(itemsOf(after), findings, round);
-          return [
-            stepLinks(id, after, [by], {
-              type: 'step.replied',
-              round,
-              step,
-              response: found,
-              received: findings.items.length,
-              cut: findings.cut,
-            }),
-          ];
-        }
+            note,
+          },
+        ];
       }
-    },
-    timeouts: (_id, { peers }) =>
-      Object.entries(peers).flatMap(([peer, { value }]) =>
-        JSON.stringify(value).includes('idle') ? [] : [{ type: 'reply', peer }],
-      ),
-    externalEvents: (world) => externalEventsOf(nodes, world),
-    record(world, _id, note) {
-      const { value, saw } = note as Note;
-      return {
-        ...world,
-        current: [...world.current.filter((one) => !saw.includes(one)), value].sort((a, b) => a - b),
-      };
-    },
-    view: ({ versions, floor, peers }) => [
-      versions,
-      floor,
-      Object.fromEntries(
-        Object.entries(peers).map(([name, { value, context }]) => [
-          name,
-          [value, { ...context, random: 0, waitMs: 0 }],
-        ]),
-      ),
-    ],
-    show: ({ versions }) => `values ${JSON.stringify(read(versions).map(({ value }) => value))}`,
-    isRepeatable: () => true,
-    properties: [
-      {
-        kind: 'always',
-        name: 'no write is lost, except to a writer that has seen it',
-        holds: ({ actors, shared }) => {
-          const all = Object.values(actors).reduce<Versions>(
-            (known, { versions }) => merge(known, versions),
-            NO_VERSIONS,
-          );
-          return (
-            String(
-              read(all)
-                .map(({ value }) => value)
-                .sort(),
-            ) === String(shared.current)
-          );
-        },
-        witness: { name: 'two concurrent writes', holds: ({ shared }) => shared.current.length > 1 },
-      },
-      ...(limits.writes < 2 ? [] : [SIBLINGS_GOAL]),
-      {
-        kind: 'eventually',
-        name: 'all nodes have the same versions, if every message arrives',
-        holds: ({ actors, shared }) => shared.writes === 0 && haveSameVersions(actors),
-        witness: {
-          name: 'two nodes with different versions',
-          holds: ({ actors }) => !haveSameVersions(actors),
-        },
-      },
-    ],
+      case 'tick':
+      case 'reply':
+        return [stepLinks(id, node, [event.peer], { type: `${event.type}.timeout` })];
+      case 'push':
+        return [{ local: mergeItems(id, node, event.items), sent: [], note: null }];
+      case 'compare': {
+        const { by, round, step, findings } = event;
+        const after = mergeItems(id, node, findings.items);
+        return [
+          stepLinks(id, after, [by], {
+            type: 'step.asked',
+            round,
+            step,
+            response: computeReply(itemsOf(after), findings, round),
+          }),
+        ];
+      }
+      case 'differ': {
+        const { by, round, step, findings } = event;
+        const after = mergeItems(id, node, findings.items);
+        const found = computeReply(itemsOf(after), findings, round);
+        return [
+          stepLinks(id, after, [by], {
+            type: 'step.replied',
+            round,
+            step,
+            response: found,
+            received: findings.items.length,
+            cut: findings.cut,
+          }),
+        ];
+      }
+    }
   };
+}
+
+function listProperties(limits: Pick<GossipLimits, 'writes'>): Property<Node, GossipWorld, Event>[] {
+  return [
+    {
+      kind: 'always',
+      name: 'no write is lost, except to a writer that has seen it',
+      holds: ({ actors, shared }) => {
+        const all = Object.values(actors).reduce<Versions>(
+          (known, { versions }) => merge(known, versions),
+          NO_VERSIONS,
+        );
+        return (
+          String(
+            read(all)
+              .map(({ value }) => value)
+              .sort(),
+          ) === String(shared.current)
+        );
+      },
+      witness: { name: 'two concurrent writes', holds: ({ shared }) => shared.current.length > 1 },
+    },
+    ...(limits.writes < 2 ? [] : [SIBLINGS_GOAL]),
+    {
+      kind: 'eventually',
+      name: 'all nodes have the same versions, if every message arrives',
+      holds: ({ actors, shared }) => shared.writes === 0 && haveSameVersions(actors),
+      witness: {
+        name: 'two nodes with different versions',
+        holds: ({ actors }) => !haveSameVersions(actors),
+      },
+    },
+  ];
 }
 
 function haveSameVersions(actors: { readonly [name: string]: Node }): boolean {

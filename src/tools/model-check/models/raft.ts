@@ -50,13 +50,58 @@ const MAX_WRITES = 100;
 export function createCluster(
   limits: RaftLimits,
   machine: Machine = raftMachine,
-  { writeBytes = 1, trailingEntries = 0 }: LogSizes = {},
+  sizes: LogSizes = {},
 ): RaftModel {
   const { nodes, deposed: _deposed, discards, ...left } = limits;
   const actors = Array.from({ length: nodes }, (_, i) => `n${i + 1}`);
   const initial = membershipOf(actors);
-  const steppers = steppersOf(machine);
   const hasSeparateSync = limits.crashes > 0;
+  const { start, step } = createNodeSteps(actors, machine, hasSeparateSync, sizes);
+
+  return {
+    actors,
+    symmetries: symmetries([actors]),
+    shared: { left, leaders: {}, committed: [], operations: [], readIndexes: [], broken: null },
+    start: (id) =>
+      start(id, {
+        incarnation: 1,
+        disk: EMPTY_DISK,
+        lossesLeft: id === actors.at(-1) ? limits['lost-disks'] : 0,
+        discard: actors.indexOf(id) >= nodes - discards ? 'possible' : 'never',
+      }),
+    step(id, node, event) {
+      try {
+        const outcomes = step(id, node, event);
+        for (const { local } of outcomes) compareWithLog(local, initial);
+        return outcomes;
+      } catch (error) {
+        if (!(error instanceof InvariantViolation)) throw error;
+        throw new Error(`an assertion does not hold: ${error.message}`, { cause: error });
+      }
+    },
+    timeouts: (_id, node) => timeoutsOf(node),
+    externalEvents: (world) => externalEventsOf(actors, world),
+    record: (world, id, note) => record(world, id, note as TurnNote),
+    view: viewOf,
+    show: showNode,
+    describe: describeEvent,
+    // A node forwards a read only once. A duplicate would only get a second response.
+    isRepeatable: ({ type }) => type !== 'requests.proposed',
+    isDead,
+    remainder: ({ snapshot, lossesLeft, discard }, event) =>
+      lossesLeft > 0 || discard === 'possible' ? event : remainder(snapshot.context, event, hasSeparateSync),
+    properties: invariantsOf(limits, initial),
+  };
+}
+
+/** How one node starts, and what it may do on each event. */
+function createNodeSteps(
+  actors: string[],
+  machine: Machine,
+  hasSeparateSync: boolean,
+  { writeBytes = 1, trailingEntries = 0 }: LogSizes,
+) {
+  const steppers = steppersOf(machine);
 
   function start(
     id: string,
@@ -142,40 +187,7 @@ export function createCluster(
     }
   }
 
-  return {
-    actors,
-    symmetries: symmetries([actors]),
-    shared: { left, leaders: {}, committed: [], operations: [], readIndexes: [], broken: null },
-    start: (id) =>
-      start(id, {
-        incarnation: 1,
-        disk: EMPTY_DISK,
-        lossesLeft: id === actors.at(-1) ? limits['lost-disks'] : 0,
-        discard: actors.indexOf(id) >= nodes - discards ? 'possible' : 'never',
-      }),
-    step(id, node, event) {
-      try {
-        const outcomes = step(id, node, event);
-        for (const { local } of outcomes) compareWithLog(local, initial);
-        return outcomes;
-      } catch (error) {
-        if (!(error instanceof InvariantViolation)) throw error;
-        throw new Error(`an assertion does not hold: ${error.message}`, { cause: error });
-      }
-    },
-    timeouts: (_id, node) => timeoutsOf(node),
-    externalEvents: (world) => externalEventsOf(actors, world),
-    record: (world, id, note) => record(world, id, note as TurnNote),
-    view: viewOf,
-    show: showNode,
-    describe: describeEvent,
-    // A node forwards a read only once. A duplicate would only get a second response.
-    isRepeatable: ({ type }) => type !== 'requests.proposed',
-    isDead,
-    remainder: ({ snapshot, lossesLeft, discard }, event) =>
-      lossesLeft > 0 || discard === 'possible' ? event : remainder(snapshot.context, event, hasSeparateSync),
-    properties: invariantsOf(limits, initial),
-  };
+  return { start, step };
 }
 
 function compareWithLog(node: RaftNode, initial: Membership): void {

@@ -67,40 +67,6 @@ export function sessionModel(
   machine = rywReadMachine,
 ): Model<Node, Event, SessionWorld> {
   const nodes = Array.from({ length: count }, (_, i) => `n${i + 1}`);
-  const [reads, sessions] = [createStepper(machine), createStepper(sessionMachine)];
-
-  /** The response to the client, which the node remembers. */
-  const respondToClient = (
-    node: Node,
-    number: number,
-    index: number,
-    isRead: boolean,
-  ): EventOutcome<Node, Event> => {
-    const session = sessions.step(node.session ?? sessions.start(undefined).snapshot, {
-      type: 'index.shown',
-      index,
-    }).snapshot;
-    return { local: { ...node, session }, sent: [], note: { number, index, isRead } satisfies Note };
-  };
-
-  const stepRead = (
-    id: string,
-    node: Node,
-    before: NonNullable<Node['read']>,
-    event: RywReadEvent,
-  ): EventOutcome<Node, Event> => {
-    const { snapshot, effects } = reads.step(before, event);
-    const read = snapshot.status === 'active' ? snapshot : null;
-    const final = effects.find(({ type }: RywReadEffect) => type === 'serve' || type === 'respond');
-    const sent: Sent<Event>[] = effects.some(({ type }) => type === 'redirect')
-      ? [{ to: LEADER, event: { type: 'forward.read', number: node.reading, by: id } }]
-      : [];
-    if (final === undefined) return { local: { ...node, read }, sent, note: null };
-    const outcome = final.type === 'respond' ? final.outcome : null;
-    const index = outcome?.type === 'ryw_read_ok' ? outcome.index : node.applied;
-    return respondToClient({ ...node, read }, node.reading, index, true);
-  };
-
   return {
     actors: nodes,
     symmetries: symmetries([nodes.slice(1)]),
@@ -110,92 +76,7 @@ export function sessionModel(
       sent: [],
       note: null,
     }),
-    step(id, node, event) {
-      const { applied, session, read } = node;
-      const leads = id === LEADER;
-      switch (event.type) {
-        case 'write':
-          return [
-            {
-              local: node,
-              sent: [{ to: LEADER, event: { type: 'forward.write', number: event.number, by: id } }],
-              note: null,
-            },
-          ];
-        case 'forward.write': {
-          const index = applied + 1;
-          const entries = nodes.slice(1).map((to) => ({ to, event: { type: 'entry', index } as const }));
-          return [
-            {
-              local: { ...node, applied: index },
-              sent: [...entries, { to: event.by, event: { type: 'written', number: event.number, index } }],
-              note: null,
-            },
-          ];
-        }
-        case 'written':
-          return [respondToClient(node, event.number, event.index, false)];
-        case 'entry': {
-          if (event.index !== applied + 1) return [];
-          const after = { ...node, applied: event.index };
-          return [
-            read === null
-              ? { local: after, sent: [], note: null }
-              : stepRead(id, after, read, { type: 'applied', index: event.index, nowMs: 0 }),
-          ];
-        }
-        case 'read': {
-          const token = event.token ?? session?.context.lastSeenIndex ?? 0;
-          const remembers = event.token !== null || !node.hasRestarted || session !== null;
-          const { snapshot } = reads.start({
-            id,
-            key: 'x',
-            token,
-            preferFollower: true,
-            sinceMs: 0,
-            waitMs: 1,
-            appliedIndex: applied,
-            leads,
-          });
-          const reading = { ...node, reading: event.number };
-          const begun = reads.at(snapshot, { ...snapshot.context, remembers });
-          return [stepRead(id, reading, begun, { type: 'read.began' })];
-        }
-        case 'forward.read':
-          return [
-            {
-              local: node,
-              sent: [{ to: event.by, event: { type: 'value', number: event.number, index: applied } }],
-              note: null,
-            },
-          ];
-        case 'value': {
-          if (read === null || event.number !== node.reading) return [];
-          const outcome = { type: 'read_ok', value: event.index } as const;
-          return [
-            stepRead(id, node, read, {
-              type: 'leader.responded',
-              outcome,
-              index: event.index,
-              servedBy: LEADER,
-              nowMs: 0,
-            }),
-          ];
-        }
-        case 'wait.timeout':
-          return read === null ? [] : [stepRead(id, node, read, { type: 'wait.timeout' })];
-        case 'crash':
-          return leads
-            ? []
-            : [
-                {
-                  local: { applied: 0, session: null, read: null, reading: 0, hasRestarted: true },
-                  sent: [],
-                  note: null,
-                },
-              ];
-      }
-    },
+    step: createStep(nodes, machine),
     timeouts: (_id, { read }) => (read?.matches('waitingForApply') ? [{ type: 'wait.timeout' }] : []),
     externalEvents: (world) => externalEventsOf(nodes, world),
     record(world, id, note) {
@@ -234,6 +115,146 @@ export function sessionModel(
       },
       { kind: 'sometimes', name: 'a read is served', holds: ({ shared }) => shared.hasRead },
     ],
+  };
+}
+
+/** The steps of a node that run the charts of a session and of a read. */
+function createChartSteps(machine: typeof rywReadMachine) {
+  const [reads, sessions] = [createStepper(machine), createStepper(sessionMachine)];
+
+  /** The response to the client, which the node remembers. */
+  const respondToClient = (
+    node: Node,
+    number: number,
+    index: number,
+    isRead: boolean,
+  ): EventOutcome<Node, Event> => {
+    const session = sessions.step(node.session ?? sessions.start(undefined).snapshot, {
+      type: 'index.shown',
+      index,
+    }).snapshot;
+    return { local: { ...node, session }, sent: [], note: { number, index, isRead } satisfies Note };
+  };
+
+  const stepRead = (
+    id: string,
+    node: Node,
+    before: NonNullable<Node['read']>,
+    event: RywReadEvent,
+  ): EventOutcome<Node, Event> => {
+    const { snapshot, effects } = reads.step(before, event);
+    const read = snapshot.status === 'active' ? snapshot : null;
+    const final = effects.find(({ type }: RywReadEffect) => type === 'serve' || type === 'respond');
+    const sent: Sent<Event>[] = effects.some(({ type }) => type === 'redirect')
+      ? [{ to: LEADER, event: { type: 'forward.read', number: node.reading, by: id } }]
+      : [];
+    if (final === undefined) return { local: { ...node, read }, sent, note: null };
+    const outcome = final.type === 'respond' ? final.outcome : null;
+    const index = outcome?.type === 'ryw_read_ok' ? outcome.index : node.applied;
+    return respondToClient({ ...node, read }, node.reading, index, true);
+  };
+
+  const beginRead = (
+    id: string,
+    node: Node,
+    event: Extract<Event, { type: 'read' }>,
+  ): EventOutcome<Node, Event> => {
+    const { applied, session } = node;
+    const token = event.token ?? session?.context.lastSeenIndex ?? 0;
+    const remembers = event.token !== null || !node.hasRestarted || session !== null;
+    const { snapshot } = reads.start({
+      id,
+      key: 'x',
+      token,
+      preferFollower: true,
+      sinceMs: 0,
+      waitMs: 1,
+      appliedIndex: applied,
+      leads: id === LEADER,
+    });
+    const reading = { ...node, reading: event.number };
+    const begun = reads.at(snapshot, { ...snapshot.context, remembers });
+    return stepRead(id, reading, begun, { type: 'read.began' });
+  };
+
+  return { respondToClient, stepRead, beginRead };
+}
+
+/** What a node does on each event. */
+function createStep(
+  nodes: readonly string[],
+  machine: typeof rywReadMachine,
+): Model<Node, Event, SessionWorld>['step'] {
+  const { respondToClient, stepRead, beginRead } = createChartSteps(machine);
+  return (id, node, event) => {
+    const { applied, read } = node;
+    switch (event.type) {
+      case 'write':
+        return [
+          {
+            local: node,
+            sent: [{ to: LEADER, event: { type: 'forward.write', number: event.number, by: id } }],
+            note: null,
+          },
+        ];
+      case 'forward.write': {
+        const index = applied + 1;
+        const entries = nodes.slice(1).map((to) => ({ to, event: { type: 'entry', index } as const }));
+        return [
+          {
+            local: { ...node, applied: index },
+            sent: [...entries, { to: event.by, event: { type: 'written', number: event.number, index } }],
+            note: null,
+          },
+        ];
+      }
+      case 'written':
+        return [respondToClient(node, event.number, event.index, false)];
+      case 'entry': {
+        if (event.index !== applied + 1) return [];
+        const after = { ...node, applied: event.index };
+        return [
+          read === null
+            ? { local: after, sent: [], note: null }
+            : stepRead(id, after, read, { type: 'applied', index: event.index, nowMs: 0 }),
+        ];
+      }
+      case 'read':
+        return [beginRead(id, node, event)];
+      case 'forward.read':
+        return [
+          {
+            local: node,
+            sent: [{ to: event.by, event: { type: 'value', number: event.number, index: applied } }],
+            note: null,
+          },
+        ];
+      case 'value': {
+        if (read === null || event.number !== node.reading) return [];
+        const outcome = { type: 'read_ok', value: event.index } as const;
+        return [
+          stepRead(id, node, read, {
+            type: 'leader.responded',
+            outcome,
+            index: event.index,
+            servedBy: LEADER,
+            nowMs: 0,
+          }),
+        ];
+      }
+      case 'wait.timeout':
+        return read === null ? [] : [stepRead(id, node, read, { type: 'wait.timeout' })];
+      case 'crash':
+        return id === LEADER
+          ? []
+          : [
+              {
+                local: { applied: 0, session: null, read: null, reading: 0, hasRestarted: true },
+                sent: [],
+                note: null,
+              },
+            ];
+    }
   };
 }
 
