@@ -1,3 +1,4 @@
+import { LRUCache } from 'lru-cache';
 import type { Subject } from 'rxjs';
 import type { SnapshotFrom } from 'xstate';
 import { type SessionEvent, sessionMachine } from '../../../../machines/session/session.machine.ts';
@@ -35,9 +36,8 @@ export class Sessions {
     { readonly client: string; readonly event: SessionEvent }
   >;
   readonly #capacity: number;
-  /** Maps each client name to the highest index returned to that client. Ordered least recently used first. */
-  readonly #shownIndexByClient = new Map<string, number>();
-  #mostRecentClient: string | null = null;
+  /** Maps each client name to the highest index returned to that client. Only a response counts as a use. */
+  readonly #shownIndexByClient: LRUCache<string, number>;
   #highestEvictedIndex = 0;
 
   /**
@@ -46,6 +46,14 @@ export class Sessions {
    */
   constructor(capacity: number, steps?: Subject<ActorStep>) {
     this.#capacity = capacity;
+    this.#shownIndexByClient = new LRUCache({
+      // With `max`, the cache would allocate its whole capacity at once.
+      maxSize: Math.max(1, capacity),
+      sizeCalculation: () => 1,
+      dispose: (index, _client, reason) => {
+        if (reason === 'evict') this.#highestEvictedIndex = Math.max(this.#highestEvictedIndex, index);
+      },
+    });
     this.actors = new VirtualActors(
       sessionStepper,
       { name: ({ client }) => `session ${client}`, load: ({ client }) => this.#loadSnapshot(client) },
@@ -68,7 +76,7 @@ export class Sessions {
 
   /** Returns the minimum log index that a read by this client must reflect. */
   tokenOf(client: string): number {
-    return this.#shownIndexByClient.get(client) ?? this.#highestEvictedIndex;
+    return this.#shownIndexByClient.peek(client) ?? this.#highestEvictedIndex;
   }
 
   /** Records that the client is being sent a response that reflects log index `index`. */
@@ -77,22 +85,10 @@ export class Sessions {
       this.#highestEvictedIndex = Math.max(this.#highestEvictedIndex, index);
       return;
     }
-    this.#markRecentlyUsed(client);
+    // A new session starts at the highest index of any evicted session, because this client may have been evicted earlier.
+    this.#shownIndexByClient.set(client, this.tokenOf(client));
     const event: SessionEvent = { type: 'index.shown', index };
     emit(this.actors.inbox, { client, event });
-    if (this.#shownIndexByClient.size > this.#capacity) this.#evictOldest();
-  }
-
-  /**
-   * Marks the client's session as the most recently used. A new session starts at the highest index of any evicted
-   * session, because this client may have been evicted earlier.
-   */
-  #markRecentlyUsed(client: string): void {
-    if (client === this.#mostRecentClient) return;
-    const token = this.tokenOf(client);
-    this.#mostRecentClient = client;
-    this.#shownIndexByClient.delete(client);
-    this.#shownIndexByClient.set(client, token);
   }
 
   #loadSnapshot(client: string): typeof trackingSnapshot {
@@ -100,13 +96,5 @@ export class Sessions {
     return lastSeenIndex === 0
       ? freshSnapshot
       : sessionStepper.at(trackingSnapshot, { lastSeenIndex, clock: null });
-  }
-
-  #evictOldest(): void {
-    for (const [client, index] of this.#shownIndexByClient) {
-      this.#shownIndexByClient.delete(client);
-      this.#highestEvictedIndex = Math.max(this.#highestEvictedIndex, index);
-      return;
-    }
   }
 }

@@ -1,4 +1,5 @@
 import { createInspector } from '@statelyai/inspect';
+import { LRUCache } from 'lru-cache';
 import { WebSocket } from 'ws';
 import { catalogue } from '../../../../machines/index.ts';
 import { fromJson } from '../../../../machines/parse-json.ts';
@@ -162,8 +163,10 @@ export class StatelySender {
 /** Builds no records while the receiver is behind. It keeps the latest step of each actor, to record it later. */
 class SkippingTracer extends Tracer {
   readonly #isBehind: () => boolean;
-  /** By the name of the actor, the oldest step first. */
-  readonly #skipped = new Map<string, { readonly node: string; readonly step: ActorStep }>();
+  /** By the name of the actor, the latest step first. */
+  readonly #skipped = new LRUCache<string, { readonly node: string; readonly step: ActorStep }>({
+    max: MAX_SKIPPED_ACTORS,
+  });
 
   constructor(sink: TraceSink, nowMs: () => number, isBehind: () => boolean) {
     super(sink, nowMs);
@@ -174,13 +177,11 @@ class SkippingTracer extends Tracer {
     if (CHARTS_OF_REQUESTS.has(step.chart)) return;
     const skipped = this.#skipped;
     if (skipped.size === 0 && !this.#isBehind()) return this.#recordWhole(node, step);
-    skipped.delete(step.actor);
     skipped.set(step.actor, { node, step });
-    if (skipped.size > MAX_SKIPPED_ACTORS) skipped.delete(skipped.keys().next().value!);
   }
 
   recordSkipped(): void {
-    for (const { node, step } of this.#skipped.values()) this.#recordWhole(node, step);
+    for (const { node, step } of [...this.#skipped.values()].reverse()) this.#recordWhole(node, step);
     this.#skipped.clear();
   }
 

@@ -59,6 +59,29 @@ describe('sessions', () => {
     expect(sessions.tokenOf('never seen')).toBe(3);
   });
 
+  it('evict in the order of the latest responses, whatever is read between them', () => {
+    fc.assert(
+      fc.property(shown, fc.nat({ max: 4 }), (replies, capacity) => {
+        const sessions = new Sessions(capacity);
+        const expected = new Map<string, number>();
+        let evictedIndex = 0;
+        for (const [client, index] of replies) {
+          sessions.recordShownIndex(client, index);
+          const token = Math.max(index, expected.get(client) ?? evictedIndex);
+          expected.delete(client);
+          expected.set(client, token);
+          for (const [oldest, its] of [...expected].slice(0, Math.max(0, expected.size - capacity))) {
+            expected.delete(oldest);
+            evictedIndex = Math.max(evictedIndex, its);
+          }
+          expect(CLIENTS.map((one) => [sessions.hasSession(one), sessions.tokenOf(one)])).toEqual(
+            CLIENTS.map((one) => [expected.has(one), expected.get(one) ?? evictedIndex]),
+          );
+        }
+      }),
+    );
+  });
+
   it('store no token for a client with a very long name, and still return a safe one', () => {
     const sessions = new Sessions(10);
     const endless = 'c'.repeat(100_000);
