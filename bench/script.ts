@@ -2,8 +2,8 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { cpus, tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { type ParseArgsConfig, parseArgs } from 'node:util';
+import { median } from 'd3-array';
 import { formatNumber } from '../src/core/util/format.ts';
-import { median } from '../src/core/util/percentiles.ts';
 import { UsageError } from '../src/core/util/usage.ts';
 import { showStatus as progress } from '../src/tools/cli/terminal.ts';
 
@@ -89,7 +89,7 @@ function mediansOf<R extends Row>(repetitions: readonly (readonly R[])[]): R[] {
       const values = repetitions.map((rows) => (rows[index] as { readonly [name: string]: unknown })[name]);
       const numbers = values.filter((one) => typeof one === 'number');
       if (numbers.length < values.length) return [name, value];
-      return [name, name === 'failed' ? numbers.reduce((sum, one) => sum + one, 0) : median(numbers)];
+      return [name, name === 'failed' ? numbers.reduce((sum, one) => sum + one, 0) : median(numbers)!];
     });
     return Object.fromEntries(figures) as R;
   });

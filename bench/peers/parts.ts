@@ -1,7 +1,8 @@
 // The parts of npm run bench -- peers. Each starts its own servers, and has the machine to itself.
+
+import { median } from 'd3-array';
 import { sleep } from '../../src/core/host/clock.ts';
 import { formatNumber } from '../../src/core/util/format.ts';
-import { median } from '../../src/core/util/percentiles.ts';
 import { Prng } from '../../src/core/util/prng.ts';
 import { cpuUs } from '../child.ts';
 import { progress } from '../script.ts';
@@ -352,7 +353,7 @@ async function distant(bench: Bench, name: string, run: typeof workflows): Promi
 async function failover(bench: Bench, system: string, cluster: Cluster, put: HttpRequest): Promise<void> {
   const { kills, seed } = bench.settings;
   const outages = await measureOutages(cluster, put, kills, new Prng(seed));
-  bench.add({ kind: 'outage', system, kills, medianMs: median(outages), maxMs: Math.max(...outages) });
+  bench.add({ kind: 'outage', system, kills, medianMs: median(outages)!, maxMs: Math.max(...outages) });
 }
 
 async function steady(bench: Bench): Promise<void> {

@@ -16,9 +16,9 @@ import { rm } from 'node:fs/promises';
 import { delimiter, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { Worker } from 'node:worker_threads';
+import { median } from 'd3-array';
 import pg from 'pg';
 import { monotonicMs, sleep } from '../../src/core/host/clock.ts';
-import { median } from '../../src/core/util/percentiles.ts';
 import { etcdOptions, type Member, planMembers } from '../../test/server/support/etcd.ts';
 import { measureMemory } from '../../test/support/memory.ts';
 import { freePorts } from '../../test/support/ports.ts';
@@ -279,7 +279,7 @@ async function measureRoundTripMs(url: string): Promise<number> {
     times.push(monotonicMs() - beganMs);
   }
   await client.end();
-  return median(times);
+  return median(times)!;
 }
 
 const flags = (options: Record<string, string>) =>

@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { median, percentilesOf } from '../../../src/core/util/percentiles.ts';
+import { percentilesOf } from '../../../src/core/util/percentiles.ts';
 
 test('a percentile is one of the values, at its rank', () => {
   const values = Array.from({ length: 200 }, (_, value) => 200 - value);
@@ -18,10 +18,4 @@ test('at least 95% of the values are at or below the 95th percentile, and fewer 
       expect(values.filter((value) => value < p95).length / values.length).toBeLessThan(0.95);
     }),
   );
-});
-
-test('the median of an even number of values is the mean of the middle two', () => {
-  expect(median([3, 1, 2])).toBe(2);
-  expect(median([4, 1, 2, 3])).toBe(2.5);
-  expect(() => median([])).toThrow(RangeError);
 });
