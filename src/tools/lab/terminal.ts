@@ -1,3 +1,4 @@
+import { wrap } from '../../core/util/wrap.ts';
 import {
   type LabFinding,
   listDroppedWrites,
@@ -91,7 +92,9 @@ function alignColumns(rows: readonly (readonly string[])[]): string[] {
   return rows.map((row) => `  ${row.map(align).join('  ')}`);
 }
 
-/** Breaks a text into lines. */
+/** A paragraph, with a line break after each of its lines. */
 function wrapped(text: string): string {
-  return text.replaceAll(/(.{1,100})(?: |$)/g, '$1\n');
+  return wrap(text, 100)
+    .map((line) => `${line}\n`)
+    .join('');
 }

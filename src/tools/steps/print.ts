@@ -1,6 +1,7 @@
 import { max } from 'd3-array';
 import { isTerminal, terminalWidth } from '../../core/host/terminal-width.ts';
 import { formatSeconds } from '../../core/util/format.ts';
+import { wrap } from '../../core/util/wrap.ts';
 import type { Step } from './record.ts';
 
 /** The printer of steps. Its lines fit the terminal. */
@@ -35,7 +36,7 @@ export function formatSteps(rows: readonly Row[], width = terminalWidth()): stri
   return rows.flatMap((row) => {
     number += 'text' in row ? (row.hiddenSteps ?? 0) : 1;
     const time = row.timeMs === undefined ? null : `${formatSeconds(row.timeMs, 3).padStart(10)}  `;
-    if ('text' in row) return wrap(time ?? INDENT, row.text, width);
+    if ('text' in row) return wrapAfter(time ?? INDENT, row.text, width);
     const head = `${time ?? `${String(number).padStart(4)}  `}${row.node.padEnd(nodeWidth)}  `;
     const results = listResults(row);
     const line = [row.event.padEnd(eventWidth), row.event]
@@ -43,18 +44,20 @@ export function formatSteps(rows: readonly Row[], width = terminalWidth()): stri
       .find(({ length }) => length <= width);
     if (line !== undefined) return line;
     const indent = ' '.repeat(head.length + 2);
-    return [...wrap(head, row.event, width), ...wrap(indent, results.join('  '), width)];
+    return [...wrapAfter(head, row.event, width), ...wrapAfter(indent, results.join('  '), width)];
   });
 }
 
 /** A title with indented lines; empty without such lines. */
 export function formatSection(title: string, lines: readonly string[]): string[] {
-  return lines.length === 0 ? [] : [title, ...lines.flatMap((line) => wrap(INDENT, line, terminalWidth()))];
+  return lines.length === 0
+    ? []
+    : [title, ...lines.flatMap((line) => wrapAfter(INDENT, line, terminalWidth()))];
 }
 
 /** Breaks a long sentence between words in a terminal. For a script, it stays one line. */
 export function fitSentence(text: string): string {
-  return isTerminal() ? wrap('', text, terminalWidth()).join('\n') : text;
+  return isTerminal() ? wrapAfter('', text, terminalWidth()).join('\n') : text;
 }
 
 /** Replaces the steps that only repeat earlier ones, such as heartbeats, by a remark. */
@@ -93,15 +96,15 @@ export function listResults({ isIgnored, changes, sends }: Step): string[] {
 }
 
 /** Breaks a text at spaces. Its first line follows the head, and the others are indented further. */
-function wrap(head: string, text: string, width: number): string[] {
-  const lines: string[] = [];
-  for (let rest = text; rest !== ''; ) {
-    const start = lines.length === 0 ? head : ' '.repeat(head.length + 4);
-    const room = Math.max(MIN_ROOM, width - start.length);
-    const gaps = GAPS.map((gap) => gap.exec(rest.slice(0, room + 1))?.[0].length ?? 0);
-    const end = rest.length <= room ? room : (gaps.find((gap) => gap > room / 3) ?? room);
-    lines.push(start + rest.slice(0, end).trimEnd());
-    rest = rest.slice(end).trimStart();
-  }
-  return lines;
+function wrapAfter(head: string, text: string, width: number): string[] {
+  const indent = ' '.repeat(head.length + 4);
+  const roomAfter = (start: string) => Math.max(MIN_ROOM, width - start.length);
+  const lines = wrap(text, roomAfter(indent), { firstWidth: roomAfter(head), findBreak: findGap });
+  return lines.map((line, number) => (number === 0 ? head : indent) + line);
+}
+
+/** The best kind of break that leaves no short line. Without one, it cuts a word, so that the line fits the terminal. */
+function findGap(text: string, room: number): number {
+  const gaps = GAPS.map((gap) => gap.exec(text.slice(0, room + 1))?.[0].length ?? 0);
+  return gaps.find((gap) => gap > room / 3) ?? room;
 }

@@ -6,6 +6,7 @@ import {
 } from '../../../../core/runtime/introspection/model.ts';
 import { printable } from '../../../../core/util/html/markup.ts';
 import { formatStatePath, parseStatePath } from '../../../../core/util/state-paths.ts';
+import { wrap } from '../../../../core/util/wrap.ts';
 import { fileForEach } from './format.ts';
 
 /**
@@ -85,11 +86,13 @@ function box(id: string, title: string, lines: readonly string[], indent: string
 /** The text for everything that happens without leaving the state. */
 function boxLines(state: StateModel): string[] {
   return [
-    ...(state.tags.length === 0 ? [] : wrap(`tags ${state.tags.join(', ')}`)),
+    ...(state.tags.length === 0 ? [] : wrap(`tags ${state.tags.join(', ')}`, BOX_WIDTH)),
     ...state.invoked.map((actor) => `invoke ${actor}`),
     ...state.entry.map((action) => `entry / ${action}`),
     ...state.exit.map((action) => `exit / ${action}`),
-    ...state.transitions.filter((transition) => !leaves(transition)).flatMap((stay) => wrap(caption(stay))),
+    ...state.transitions
+      .filter((transition) => !leaves(transition))
+      .flatMap((stay) => wrap(caption(stay), BOX_WIDTH)),
   ];
 }
 
@@ -103,17 +106,6 @@ export function caption({ label, guard, actions, words, reenters }: TransitionMo
   const parts = [label, guard === null ? '' : `[${guard}]`, reenters ? '(reenter)' : ''];
   if (actions.length > 0) parts.push(`/ ${actions.join(', ')}`);
   return parts.filter((part) => part !== '').join(' ');
-}
-
-function wrap(text: string): string[] {
-  const lines: string[] = [];
-  for (const word of text.split(' ')) {
-    const last = lines.at(-1);
-    if (last !== undefined && last.length + 1 + word.length <= BOX_WIDTH)
-      lines[lines.length - 1] = `${last} ${word}`;
-    else lines.push(word);
-  }
-  return lines;
 }
 
 /** An arrow between two states, given by their paths. The additional box of a state has a path inside that state. */
