@@ -64,7 +64,7 @@ const wide = setup({}).createMachine({
 });
 const own = catalogue.filter(({ name }) => SOAK || ['raft', 'session'].includes(name));
 /** Their arrows are long enough for the quick layout. */
-const tangled = (['dense', 'hub', ...soakOnly<Shape>('wizard', 'braid')] as const).map((id) => ({
+const tangled = (['dense', 'hub', ...soakOnly<Shape[]>('wizard', 'braid')] as const).map((id) => ({
   machine: createMachine({ id, ...CHART_SHAPES[id](20) }),
 }));
 const whole = [...own, ...tangled, { machine: odd }, { machine: wide }, { machine: player }].map(modelOf);

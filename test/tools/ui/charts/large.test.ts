@@ -83,7 +83,7 @@ it('keeps the arrows that skip a state if there are few of them', () => {
   expect(measureArrows(thinOut(chart))).toBe(measureArrows(chart));
 });
 
-it.each(['dense', ...soakOnly<Shape>('pages', 'wizard', 'ring', 'braid', 'loops', 'nested')] as const)(
+it.each(['dense', ...soakOnly<Shape[]>('pages', 'wizard', 'ring', 'braid', 'loops', 'nested')] as const)(
   'a long chart in the shape %s shows each transition, and has no arrow through a text',
   async (shape) => {
     const machine = createMachine({ id: 'long', ...CHART_SHAPES[shape](70) });
