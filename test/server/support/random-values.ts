@@ -76,7 +76,7 @@ const TEXTS = [
   '\ud800',
   'ä😀',
 ];
-const NAMES = [
+export const NAMES = [
   'a',
   'b',
   'c',
@@ -93,7 +93,7 @@ const NAMES = [
   'context',
   'omitted',
 ];
-const PRIMITIVES = [
+export const PRIMITIVES = [
   ...TEXTS,
   null,
   undefined,
@@ -108,7 +108,7 @@ const PRIMITIVES = [
   -(10n ** 30n),
 ];
 
-const LEAVES: readonly (() => object)[] = [
+export const LEAVES: readonly (() => object)[] = [
   () => new Date(1e12),
   () => new Date(-1e14),
   () => new Date(Number.NaN),
@@ -128,7 +128,7 @@ const LEAVES: readonly (() => object)[] = [
 const createError = (Class: new (message: string) => Error) =>
   Object.assign(new Class('no'), { stack: 'the stack' });
 
-const CONTAINERS: { readonly [kind: string]: () => object } = {
+export const CONTAINERS: { readonly [kind: string]: () => object } = {
   object: () => ({}),
   bare: () => Object.create(null),
   array: () => [],

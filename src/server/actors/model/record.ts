@@ -3,10 +3,12 @@ import { type JsonText, jsonObject, toJson, withoutTypes } from '../../../../mac
 import { fromJson } from '../../../../machines/parse-json.ts';
 import type { Resting } from '../../../../machines/server/durable-actor.machine.ts';
 import { plainText } from '../../../client/wire/rich-json.ts';
+import { isObject } from '../../../core/util/containers.ts';
 import { storageFault } from '../../../core/wire/values.ts';
 import type { ActorRow, ActorSummary, Listing } from '../../wire/actor-changes.ts';
 import type { ActorView } from '../../wire/operations.ts';
 import { type DataSource, readData, shareData, sharesData } from './child-data.ts';
+import type { ContextCache } from './context-cache.ts';
 import { ChildIndex, decodeDetails, encodeDetails } from './details.ts';
 import type { Indexed } from './indexes.ts';
 import type {
@@ -43,18 +45,28 @@ export function encodeView(
   events: DelayedEvents | undefined,
   pathOf: (path: string) => string,
   refs?: Refs,
+  cache?: ContextCache,
 ): Pick<ActorRow, 'view'> & Pick<Details, 'events'> {
   const parts: Part[] = [
     { name: 'context', value: context ?? null, isView: true },
     { name: 'output', value: output ?? null, isView: true },
   ];
   if (events !== undefined) parts.push({ name: '$events', value: events, isView: false });
-  const { texts, isTagged } = codec.encodeParts(parts, pathOf, refs, { isTagged: output === null });
+  const options = { isTagged: output === null, previous: isObject(context) ? cache?.previous : undefined };
+  const { texts, isTagged, cached, reusedLength = 0 } = codec.encodeParts(parts, pathOf, refs, options);
   const [contextText, outputText, eventsText] = texts as [JsonText, JsonText, string?];
-  const head = toJson({ value, status });
-  const view = isTagged
-    ? joinView([head.slice(0, -1), contextText, output === null ? NULL_OUTPUT : outputText, '}'])
-    : (`${head.slice(0, -1)},"context":${contextText},"output":${outputText}}` as JsonText);
+  const head = toJson({ value, status }).slice(0, -1);
+  const viewWith = (text: string) =>
+    isTagged
+      ? joinView([head, text, output === null ? NULL_OUTPUT : outputText, '}'])
+      : (`${head},"context":${text},"output":${outputText}}` as JsonText);
+  const view = viewWith(contextText);
+  cache?.update(
+    view,
+    status === 'active',
+    cached && { view, frame: viewWith('null'), context: cached },
+    reusedLength,
+  );
   return { view, events: eventsText };
 }
 
@@ -62,16 +74,25 @@ export function encodeView(
  * Decodes what `encodeView` has encoded.
  * @throws Error if the actor holds an instance of an unregistered class
  */
-export function decodeView(codec: Codec, view: JsonText, { events }: Details, refs: Refs): RootData {
-  const parts = splitView(view);
+export function decodeView(
+  codec: Codec,
+  view: JsonText,
+  { events }: Details,
+  refs: Refs,
+  cache?: ContextCache,
+): RootData {
+  const cached = cache?.find(view);
+  const items = cached && cache?.previous?.items;
+  const text = cached?.frame ?? view;
+  const parts = splitView(text);
   if (parts === null) {
-    const { value, status, context, output } = fromJson(view) as ActorView;
+    const { value, status, context, output } = fromJson(text) as ActorView;
     const $events = events === undefined ? undefined : (fromJson(events) as DelayedEvents);
     // The output of a suspended actor is the reason for the suspension.
     return {
       value,
       status,
-      context,
+      context: cached ? codec.createReader().copy(cached.context, items) : context,
       output: status === 'error' ? undefined : (output ?? undefined),
       $events,
     };
@@ -79,7 +100,7 @@ export function decodeView(codec: Codec, view: JsonText, { events }: Details, re
   const [head, contextText, outputText] = parts;
   const { value, status } = fromJson(`${head}}`) as Pick<ActorView, 'value' | 'status'>;
   const reader = codec.createReader(refs);
-  const context = reader.read(contextText);
+  const context = cached ? reader.copy(cached.context, items) : reader.read(contextText);
   const output = status === 'error' || outputText === 'null' ? undefined : reader.read(outputText);
   const $events = events === undefined ? undefined : (reader.read(events) as DelayedEvents);
   return { value, status, context, output, $events };

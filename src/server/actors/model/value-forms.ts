@@ -7,6 +7,7 @@ import {
 } from '../../../client/wire/bytes.ts';
 import { errorFieldsOf, findAddedField, kindOf } from '../../../client/wire/rich-json.ts';
 import { nameClass } from '../../../core/util/class-name.ts';
+import { isError, isRejection } from './error-fields.ts';
 import { encodeRowsMetadata } from './rows.ts';
 import { formatDate, PLAIN, TAG } from './tagged-json.ts';
 
@@ -156,6 +157,15 @@ function explainUnstorable(value: object): string {
 export function isJsonPrimitive(value: unknown): boolean {
   if (typeof value === 'number') return Number.isFinite(value) && !Object.is(value, -0);
   return typeof value === 'string' || typeof value === 'boolean' || value === null;
+}
+
+/** Reports whether the plain JSON of an object is the text of its form, without the marks. */
+export function isShownAsStored(value: object, form: Form): boolean {
+  if (form.type === 'wrapper') return false;
+  if (form.type !== 'fields') return true;
+  if (form.hidden !== undefined || typeof (value as Fields).toJSON === 'function') return false;
+  if (isRejection(value)) return false;
+  return typeof form.owner !== 'string' || (!isError(value) && kindOf(value, true) === undefined);
 }
 
 /** The outermost level of a value as `plainText` writes it. */

@@ -1,4 +1,5 @@
 import { define, isObject } from '../../../core/util/containers.ts';
+import { type CachedValue, type CopiedItems, isCached } from './cached-value.ts';
 import { createRows } from './rows.ts';
 import {
   HEADER_FIELD,
@@ -29,6 +30,8 @@ export type Revivers = {
 };
 
 const MAX_ARRAY_INDEX = 2 ** 32 - 2;
+/** The items of a shorter list are compared by their positions alone. */
+const MIN_TRACKED_ITEMS = 8;
 
 /** A call of the `decode` of a class. */
 export type Decoding = { readonly className: string; readonly data: unknown; readonly instance: unknown };
@@ -59,6 +62,44 @@ export class ValueReader {
    */
   read(text: string): unknown {
     return this.#read(parseTagged(text));
+  }
+
+  /**
+   * Returns what `read` would for the text of a cached value, without parsing it.
+   * @param copied gets the items of each long list
+   */
+  copy(cached: CachedValue, copied?: CopiedItems): unknown {
+    const { shape, parts } = cached;
+    switch (shape.type) {
+      case 'Date':
+        return new Date(parts[0] as number);
+      case 'string':
+        return parts[0];
+      case 'text':
+      case 'opaque':
+        return this.read(cached.text);
+      case 'fields': {
+        const { owner, names, isAssignable } = shape;
+        if (typeof owner === 'string') this.#latestClass = owner;
+        const object = this.#createObject(owner);
+        for (let position = 0; position < names.length; position += 1) {
+          const [name, part] = [names[position]!, parts[position]];
+          const value = isCached(part) ? this.copy(part, copied) : part;
+          if (isAssignable || !(name in object)) object[name] = value;
+          else define(object, name, value);
+        }
+        return object;
+      }
+      default: {
+        const items = parts.map((part) => (isCached(part) ? this.copy(part, copied) : part));
+        if (items.length >= MIN_TRACKED_ITEMS) copied?.set(cached, items.slice());
+        if (shape.type !== 'Map') return shape.type === 'Set' ? new Set(items) : items;
+        const map = new Map();
+        for (let position = 0; position < items.length; position += 2)
+          map.set(items[position], items[position + 1]);
+        return map;
+      }
+    }
   }
 
   /** Converts parsed JSON, in place where possible. A container gets its label before its parts, which may refer to it. */
@@ -181,13 +222,7 @@ export class ValueReader {
   #readInstance(fields: Fields, label: number | undefined): object {
     const header = fields[HEADER_FIELD] as Header;
     if (typeof header === 'string') this.#latestClass = header;
-    const isInstance = typeof header === 'string' || header === SAME_CLASS;
-    const empty = isInstance
-      ? this.#revivers.create(this.#latestClass)
-      : header === PLAIN
-        ? {}
-        : Object.create(null);
-    const object: Fields = this.#registerLabel(empty, label);
+    const object = this.#registerLabel(this.#createObject(header), label);
     const hidden = fields[HIDDEN_FIELD] === undefined ? undefined : new Set(fields[HIDDEN_FIELD] as string[]);
     for (const stored of Object.keys(fields)) {
       if (stored === HEADER_FIELD || stored === HIDDEN_FIELD || stored.startsWith(TAG.shownField)) continue;
@@ -198,6 +233,12 @@ export class ValueReader {
       else define(object, name, value, !hidden?.has(name));
     }
     return object;
+  }
+
+  #createObject(header: Header): Fields {
+    if (header === PLAIN) return {};
+    const isInstance = typeof header === 'string' || header === SAME_CLASS;
+    return isInstance ? (this.#revivers.create(this.#latestClass) as Fields) : Object.create(null);
   }
 
   #registerLabel<T>(value: T, label: number | undefined): T {

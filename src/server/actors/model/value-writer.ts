@@ -1,8 +1,18 @@
-import { TYPES_MARK } from '../../../../machines/json-text.ts';
+import { TYPES_MARK, withoutTypes } from '../../../../machines/json-text.ts';
 import { isBinaryKind } from '../../../client/wire/bytes.ts';
-import { kindOf, Repeats } from '../../../client/wire/rich-json.ts';
+import { Repeats } from '../../../client/wire/rich-json.ts';
 import { isObject } from '../../../core/util/containers.ts';
-import { isError, isRejection } from './error-fields.ts';
+import {
+  CachedValue,
+  type ClassRange,
+  cacheJson,
+  fieldsShapeOf,
+  isCached,
+  MAX_CACHED_DEPTH,
+  MIN_CACHED_STRING,
+  SHAPES,
+  type Shape,
+} from './cached-value.ts';
 import {
   HEADER_FIELD,
   HIDDEN_FIELD,
@@ -21,6 +31,7 @@ import {
   type Form,
   hideIfOmitted,
   isJsonPrimitive,
+  isShownAsStored,
   mergeMembers,
   type ObjectMember,
 } from './value-forms.ts';
@@ -33,6 +44,10 @@ export type WriterOptions = {
   readonly labels: WeakMap<object, number> | undefined;
   /** Whether the values come from a reader. Only then can a view show errors and the results of `toJSON`. */
   readonly isDecoded: boolean;
+  /** Whether the caller removes the marks. It must then check the length itself. */
+  readonly isPlain: boolean;
+  /** Returns a copy of a cached value. */
+  copy(cached: CachedValue): unknown;
 };
 
 /** A field name, a position in a list, the value that a map has for a `key`, or the key of its nth `entry`. */
@@ -50,9 +65,19 @@ export class ValueWriter {
    * instance with `toJSON` can show something else after it is decoded.
    */
   needsCopy = false;
+  /** The number of characters that have come from cached values. */
+  reusedLength = 0;
   readonly #graph: ValueGraph;
+  readonly #options: WriterOptions;
   readonly #isDecoded: boolean;
+  /** The text of the innermost value that is being cached, or else all of it. */
   #text = '';
+  /** The length of the text before `#text`. */
+  #offset = 0;
+  /** The parts so far of the container that is being cached. Null if the current value is not cached in parts. */
+  #parts: unknown[] | null = null;
+  /** Grows with each instance in the text. */
+  #instanceCount = 0;
   /** Whether the text outside the marks must be the JSON that clients see. */
   #isView = false;
   #isInMark = false;
@@ -71,10 +96,11 @@ export class ValueWriter {
   #typesLength = 0;
 
   /** @param graph has all values that will be written */
-  constructor(graph: ValueGraph, { labels, isDecoded }: WriterOptions) {
+  constructor(graph: ValueGraph, options: WriterOptions) {
     this.#graph = graph;
-    this.#labels = assignLabels(graph.repeated, labels);
-    this.#isDecoded = isDecoded;
+    this.#options = options;
+    this.#labels = assignLabels(graph.repeated, options.labels);
+    this.#isDecoded = options.isDecoded;
   }
 
   /**
@@ -89,6 +115,26 @@ export class ValueWriter {
     return this.#text;
   }
 
+  /**
+   * Like `write` for an object of a view, but returns a cached value.
+   * @param unchanged the cached value that the graph has found equal to it
+   */
+  writeCached(value: object, name: string, unchanged: CachedValue | undefined): CachedValue {
+    const parts: unknown[] = [];
+    [this.#text, this.#countedLength, this.#isView, this.#parts] = ['', 0, true, parts];
+    this.#writeAt(name, value, undefined, unchanged);
+    this.#parts = null;
+    return isCached(parts[0]) ? parts[0] : new CachedValue(SHAPES.opaque, [], this.#text);
+  }
+
+  get #length(): number {
+    return this.#offset + this.#text.length;
+  }
+
+  #checkLength(): void {
+    if (!this.#options.isPlain) this.#graph.checkLength(this.#length);
+  }
+
   get #isShown(): boolean {
     return this.#isView && !this.#isInMark;
   }
@@ -98,10 +144,78 @@ export class ValueWriter {
     return displayOf(value, jsonNameOf(this.#path.at(-1) ?? ''));
   }
 
-  #writeAt(step: PathSegment, value: unknown, display?: Display): void {
+  /** @param kept the cached value that equals `value`, if there is one */
+  #writeAt(step: PathSegment, value: unknown, display?: Display, kept?: unknown): void {
+    if (isCached(kept)) {
+      // The text of an instance depends on the class of the one before it.
+      if (kept.classes === undefined || kept.classes[0] === this.#latestClass) this.#reuse(kept);
+      else this.#writeAt(step, this.#options.copy(kept));
+      return;
+    }
     this.#path.push(step);
-    this.#write(value, display);
+    if (this.#parts === null) this.#write(value, display);
+    else this.#parts.push(this.#writeAndCache(value));
     this.#path.pop();
+  }
+
+  #reuse(kept: CachedValue): void {
+    const { text, classes } = kept;
+    this.#text += text;
+    this.reusedLength += text.length;
+    this.#parts?.push(kept);
+    if (classes !== undefined) this.#noteClass(classes[1]);
+    if (this.#isShown) this.#addTypesLength(kept.typesLength);
+    this.#checkLength();
+  }
+
+  /** Writes a value, and returns it as a part. Its strings come from the text, because a slice keeps its source alive. */
+  #writeAndCache(value: unknown): unknown {
+    const [outerParts, before] = [this.#parts, this.#text];
+    const [typesLength, instanceCount, classBefore] = [
+      this.#typesLength,
+      this.#instanceCount,
+      this.#latestClass,
+    ];
+    const form = isObject(value) ? this.#graph.formOf(value) : undefined;
+    const shape = form ? this.#shapeOf(value as object, form) : SHAPES.opaque;
+    const parts: unknown[] = [];
+    this.#parts = shape === SHAPES.opaque ? null : parts;
+    this.#offset += before.length;
+    this.#text = '';
+    this.#write(value);
+    const text = this.#text;
+    this.#parts = outerParts;
+    this.#offset -= before.length;
+    this.#text = before + text;
+    if (form === null) return cacheJson(JSON.parse(text), this.#path.length, text);
+    if (typeof value === 'string') {
+      const string = JSON.parse(withoutTypes(text));
+      return string.length < MIN_CACHED_STRING ? string : new CachedValue(SHAPES.string, [string], text);
+    }
+    if (form === undefined && (typeof value !== 'bigint' || !('toJSON' in BigInt.prototype))) return value;
+    if (form?.type === 'text') parts.push(shape === SHAPES.Date ? Date.parse(form.text) : form.text);
+    // This makes V8 flatten a short text, which later views then copy as one piece.
+    if (text.length < 1000) text.charCodeAt(0);
+    const classes: ClassRange | undefined =
+      instanceCount === this.#instanceCount ? undefined : [classBefore, this.#latestClass!];
+    // A field that is stored but not shown has added no part.
+    const isComplete = shape.type !== 'fields' || shape.names.length === parts.length;
+    return new CachedValue(
+      isComplete ? shape : SHAPES.opaque,
+      parts,
+      text,
+      this.#typesLength - typesLength,
+      classes,
+    );
+  }
+
+  #shapeOf(value: object, form: Form): Shape {
+    if (this.#labels.has(value) || this.#path.length >= MAX_CACHED_DEPTH || !isShownAsStored(value, form))
+      return SHAPES.opaque;
+    if (form.type === 'fields') return fieldsShapeOf(form.owner, form.names);
+    if (form.type === 'list') return SHAPES[form.kind ?? 'Array'];
+    if (form.type === 'text') return form.kind === 'Date' ? SHAPES.Date : { type: 'text', kind: form.kind };
+    return form.type === 'map' ? SHAPES.Map : SHAPES.opaque;
   }
 
   /** @param display what a view shows here, unless that is the value itself */
@@ -110,7 +224,7 @@ export class ValueWriter {
     else if (display === undefined) this.#writePrimitive(value);
     else if (!isJsonPrimitive(value) || value !== display.json) this.#writePair(display, value);
     else this.#withKind(display.kind, undefined, () => this.#writePrimitive(value));
-    this.#graph.checkLength(this.#text.length);
+    this.#checkLength();
   }
 
   #writePrimitive(value: unknown): void {
@@ -141,7 +255,7 @@ export class ValueWriter {
   #writeFirst(value: object, form: Form, display: Display | undefined): void {
     if (!this.#isShown || (display === undefined && isShownAsStored(value, form))) {
       this.#ancestors.push(value);
-      this.#writeForm(form);
+      this.#writeForm(form, this.#graph.findKept(value));
       this.#ancestors.pop();
     } else if (this.#isDecoded) this.#writeDisplayed(form, display ?? this.#displayOf(value));
     else {
@@ -157,28 +271,29 @@ export class ValueWriter {
       this.#text += this.#mark(JSON.stringify(head));
       return;
     }
-    this.#repeats.add(this.#text.length - this.#countedLength, false);
+    this.#repeats.add(this.#length - this.#countedLength, false);
     this.#wrap(head, () => this.#show(display ?? this.#displayOf(value), head[0] === TAG.repeat));
-    this.#countedLength = this.#text.length;
+    this.#countedLength = this.#length;
   }
 
-  #writeForm(form: Form): void {
+  /** @param kept the cached values of its unchanged parts, by their positions */
+  #writeForm(form: Form, kept?: readonly unknown[]): void {
     switch (form.type) {
       case 'fields': {
         const { fields, names } = form;
         const members = names.map(
           (name): ObjectMember => ({ name, role: 'both', value: (fields as Fields)[name] }),
         );
-        this.#writeMembers(form, members);
+        this.#writeMembers(form, members, kept);
         break;
       }
       case 'list':
         this.#writeList(form.kind, form.items.length, (position) =>
-          this.#writeAt(position, form.items[position]),
+          this.#writeAt(position, form.items[position], undefined, kept?.[position]),
         );
         break;
       case 'map':
-        this.#writeMap(form.map);
+        this.#writeMap(form.map, kept);
         break;
       case 'text':
         this.#writeText(form.kind, form.text);
@@ -244,14 +359,14 @@ export class ValueWriter {
     this.#text += mark(']');
   }
 
-  #writeMap(map: ReadonlyMap<unknown, unknown>): void {
+  #writeMap(map: ReadonlyMap<unknown, unknown>, kept: readonly unknown[] | undefined): void {
     const entries = map.entries();
     this.#writeList('Map', map.size, (position) => {
       const [key, value] = entries.next().value!;
       this.#text += '[';
-      this.#writeAt({ entry: position }, key);
+      this.#writeAt({ entry: position }, key, undefined, kept?.[2 * position]);
       this.#text += ',';
-      this.#writeAt({ key }, value);
+      this.#writeAt({ key }, value, undefined, kept?.[2 * position + 1]);
       this.#text += ']';
     });
   }
@@ -269,13 +384,14 @@ export class ValueWriter {
     this.#text += ']';
   }
 
-  #writeMembers(form: FieldsForm, allMembers: readonly ObjectMember[]): void {
+  #writeMembers(form: FieldsForm, allMembers: readonly ObjectMember[], kept?: readonly unknown[]): void {
     const members = this.#isShown && this.#isDecoded ? allMembers.map(hideIfOmitted) : allMembers;
     const hasHeader = form.owner !== PLAIN || form.hidden !== undefined || members.some(needsTag);
     if (hasHeader) this.#writeHeader(form, members.length > 0);
     else this.#text += '{';
     let [hasAny, hasPlain] = [false, false];
-    for (const { name, role, value, display } of members) {
+    for (let position = 0; position < members.length; position += 1) {
+      const { name, role, value, display } = members[position]!;
       // A parser would move a name that is a number before the tagged ones, and labels depend on the order.
       const needsEscape = hasHeader && /^[~\d]/.test(name);
       const tag = role === 'both' ? (needsEscape ? TAG.escape : '') : TAG[`${role}Field`];
@@ -284,7 +400,7 @@ export class ValueWriter {
       else {
         if (hasAny) this.#text += hasPlain ? ',' : this.#mark(',');
         this.#writeKey(tag, name);
-        if (role === 'both') this.#writeAt(name, value, display);
+        if (role === 'both') this.#writeAt(name, value, display, kept?.[position]);
         else this.#showAt(name, display!, false);
         hasPlain = true;
       }
@@ -297,24 +413,30 @@ export class ValueWriter {
   #writeMarkedField(needsComma: boolean, taggedName: string, value: unknown, isListed: boolean): void {
     this.#path.push(isTagged(taggedName) ? taggedName.slice(2) : taggedName);
     if (isListed) this.#countType();
+    if (isListed) this.#parts?.push(undefined);
     this.#inMark(() => {
       this.#text += `${needsComma ? ',' : ''}${JSON.stringify(taggedName)}:`;
       if (value === undefined) this.#text += `"${TAG.unset}"`;
       else this.#write(value);
     });
-    this.#graph.checkLength(this.#text.length);
+    this.#checkLength();
     this.#path.pop();
   }
 
   #writeHeader({ owner, hidden }: FieldsForm, hasMembers: boolean): void {
     const header = owner === this.#latestClass ? SAME_CLASS : owner;
-    if (typeof owner === 'string') this.#latestClass = owner;
+    if (typeof owner === 'string') this.#noteClass(owner);
     if (header === SAME_CLASS && hasMembers && hidden === undefined && !this.#isInMark) {
       this.#text += SAME_CLASS_START;
       return;
     }
     const fields = JSON.stringify({ [HEADER_FIELD]: header, [HIDDEN_FIELD]: hidden }).slice(1, -1);
     this.#text += `{${this.#mark(hasMembers ? `${fields},` : fields)}`;
+  }
+
+  #noteClass(name: string): void {
+    this.#latestClass = name;
+    this.#instanceCount += 1;
   }
 
   #showAt(step: string | number, display: Display, isCopy: boolean): void {
@@ -327,7 +449,7 @@ export class ValueWriter {
         `${this.#listNames().slice(0, 6).join('.')} has shared or circular objects, which JSON would repeat too often; refer to them by id`,
       );
     this.#show(display, isCopy);
-    this.#graph.checkLength(this.#text.length);
+    this.#checkLength();
     this.#path.pop();
   }
 
@@ -420,11 +542,13 @@ export class ValueWriter {
   }
 
   #inMark(write: () => void): void {
-    const wasInMark = this.#isInMark;
+    const [wasInMark, parts] = [this.#isInMark, this.#parts];
     const tab = wasInMark ? '' : TYPES_MARK;
     this.#text += tab;
     this.#isInMark = true;
+    this.#parts = null;
     write();
+    this.#parts = parts;
     this.#isInMark = wasInMark;
     this.#text += tab;
   }
@@ -432,7 +556,13 @@ export class ValueWriter {
   /** Counts an entry of `$types` at the current path, so that every stored view can be sent with that field. */
   #countType(): void {
     if (!this.#isShown) return;
-    for (const step of this.#path) this.#typesLength += typeof step === 'string' ? step.length + 3 : 6;
+    let length = 0;
+    for (const step of this.#path) length += typeof step === 'string' ? step.length + 3 : 6;
+    this.#addTypesLength(length);
+  }
+
+  #addTypesLength(length: number): void {
+    this.#typesLength += length;
     if (this.#typesLength > MAX_TYPES_LENGTH)
       throw new Unstorable(
         `the paths of its dates, maps and the like have more than ${MAX_TYPES_LENGTH} characters; use less data, or shorter field names`,
@@ -470,15 +600,6 @@ function assignLabels(
     if (!labels.has(object)) labels.set(object, next++);
   }
   return labels;
-}
-
-/** Reports whether the plain JSON of an object is the text of its form, without the marks. */
-function isShownAsStored(value: object, form: Form): boolean {
-  if (form.type === 'wrapper') return false;
-  if (form.type !== 'fields') return true;
-  if (form.hidden !== undefined || typeof (value as Fields).toJSON === 'function') return false;
-  if (isRejection(value)) return false;
-  return typeof form.owner !== 'string' || (!isError(value) && kindOf(value, true) === undefined);
 }
 
 function needsTag({ name, role }: ObjectMember): boolean {

@@ -1,8 +1,10 @@
+import { withoutTypes } from '../../../../machines/json-text.ts';
 import { fromJson } from '../../../../machines/parse-json.ts';
 import { decodeBytes, isBinary } from '../../../client/wire/bytes.ts';
 import { bodyOf, plainText, revive } from '../../../client/wire/rich-json.ts';
 import { define, isObject, replaceObjects } from '../../../core/util/containers.ts';
 import { UsageError } from '../../../core/util/usage.ts';
+import type { CachedValue, Previous } from './cached-value.ts';
 import {
   hideCredentials,
   isError,
@@ -84,7 +86,28 @@ export function createThrowingStub(create: () => Error): () => never {
 export type Part = { readonly name: string | null; readonly value: unknown; readonly isView: boolean };
 
 /** The texts of several values. Either all are tagged JSON, or all are plain JSON. */
-export type EncodedParts = { readonly texts: readonly string[]; readonly isTagged: boolean };
+export type EncodedParts = {
+  readonly texts: readonly string[];
+  readonly isTagged: boolean;
+  /** The first value, if it was to be cached, and the number of its characters that have come from the cache. */
+  readonly cached?: CachedValue | undefined;
+  readonly reusedLength?: number;
+};
+
+type EncodeOptions = {
+  readonly maxLength?: number;
+  /** Asks for tagged JSON even if plain JSON would be exact. */
+  readonly isTagged?: boolean;
+  /** Asks to cache the first value, which must be an object of a view. */
+  readonly previous?: Previous | undefined;
+};
+
+/** `previous` is set if the first value is to be cached, and `isUnchanged` if it equals the previous one. */
+type Traversal = {
+  readonly graph: ValueGraph;
+  readonly previous: Previous | undefined;
+  readonly isUnchanged: boolean;
+};
 
 type PathOf = (path: string) => string;
 
@@ -181,41 +204,54 @@ export class Codec {
 
   /**
    * Serializes values that can share objects. Nothing is returned that `createReader` could not read.
-   * @param options `isTagged` asks for tagged JSON even if plain JSON would be exact
    * @throws Unstorable see `encode`
    */
   encodeParts(
     parts: readonly Part[],
     pathOf: PathOf,
     refs: Refs | undefined,
-    { maxLength = MAX_LENGTH, isTagged = false },
+    { maxLength = MAX_LENGTH, isTagged = false, previous }: EncodeOptions,
   ): EncodedParts {
-    const write = (graph: ValueGraph, values: readonly unknown[], options: WriterOptions) => {
-      const writer = new ValueWriter(graph, options);
-      const texts = parts.map(({ name, isView }, at) => writer.write(values[at], name, isView));
-      return { texts, needsCopy: writer.needsCopy };
+    const knownRefs = new KnownRefs(refs);
+    const write = (
+      { graph, previous, isUnchanged }: Traversal,
+      values: readonly unknown[],
+      options: Omit<WriterOptions, 'copy'>,
+    ) => {
+      const writer = new ValueWriter(graph, { ...options, copy: (one) => this.createReader().copy(one) });
+      const unchanged = isUnchanged ? previous?.value : undefined;
+      const cached = previous && writer.writeCached(values[0] as object, parts[0]!.name!, unchanged);
+      const texts = parts.map(({ name, isView }, at) =>
+        at === 0 && cached ? cached.text : writer.write(values[at], name, isView),
+      );
+      return {
+        texts,
+        isTagged: true,
+        cached,
+        reusedLength: writer.reusedLength,
+        needsCopy: writer.needsCopy,
+      };
     };
     const values = parts.map(({ value }) => value);
-    const knownRefs = new KnownRefs(refs);
-    const graph = this.#traverse(values, knownRefs, pathOf, maxLength);
-    if (!isTagged && !graph.needsTags) return { texts: values.map((one) => JSON.stringify(one)), isTagged };
-    const { texts, needsCopy } = write(graph, values, { labels: refs?.labels, isDecoded: false });
-    if (!graph.needsCheck && !needsCopy) return { texts, isTagged: true };
+    const given = this.#traverse(values, knownRefs, pathOf, maxLength, previous);
+    const isPlain = !isTagged && !given.graph.needsTags;
+    if (isPlain && !given.previous) return { texts: values.map((one) => JSON.stringify(one)), isTagged };
+    const written = write(given, values, { labels: refs?.labels, isDecoded: false, isPlain });
+    if (isPlain) return { ...written, texts: written.texts.map(withoutTypes), isTagged };
+    if (!given.graph.needsCheck && !written.needsCopy) return written;
+    const { texts, cached } = written;
     const reader = this.createReader(knownRefs);
     let copies: readonly unknown[];
     try {
-      copies = texts.map((text) => reader.read(text));
+      copies = texts.map((text, at) => (at === 0 && cached ? reader.copy(cached) : reader.read(text)));
       for (const decoding of reader.earlyDecodings) this.#checkDecoding(decoding);
     } catch (error) {
       throw new Unstorable(`${pathOf('') || 'its state'} could not be read again: ${describeError(error)}`);
     }
-    if (!needsCopy) return { texts, isTagged: true };
+    if (!written.needsCopy) return written;
     // Clients must see only what is stored. An error, for example, has lost its credentials.
-    const stored = this.#traverse(copies, knownRefs, pathOf, maxLength);
-    return {
-      texts: write(stored, copies, { labels: knownRefs.labels, isDecoded: true }).texts,
-      isTagged: true,
-    };
+    const stored = this.#traverse(copies, knownRefs, pathOf, maxLength, previous);
+    return write(stored, copies, { labels: knownRefs.labels, isDecoded: true, isPlain });
   }
 
   /** Returns a reader for tagged texts of `encodeParts`, which it must get in their order. */
@@ -232,7 +268,7 @@ export class Codec {
 
   /** Returns the objects that occur more than once within a value. */
   findRepeated(value: unknown, refs: Refs): ReadonlySet<object> {
-    return this.#traverse([value], refs, String, Infinity).repeated;
+    return this.#traverse([value], refs, String, Infinity).graph.repeated;
   }
 
   canStore(value: unknown, refs?: Refs): boolean {
@@ -259,13 +295,32 @@ export class Codec {
     });
   }
 
-  #traverse(values: readonly unknown[], refs: Refs, pathOf: PathOf, maxLength: number): ValueGraph {
-    const graph = new ValueGraph({ formOf: (value) => this.#formOf(value, refs), pathOf, maxLength });
-    for (const value of values) graph.add(value);
-    return graph;
+  #traverse(
+    values: readonly unknown[],
+    refs: Refs,
+    pathOf: PathOf,
+    maxLength: number,
+    previous?: Previous,
+    shared?: ReadonlySet<object>,
+  ): Traversal {
+    const graph = new ValueGraph({ formOf: (value) => this.formOf(value, refs), pathOf, maxLength });
+    const isUnchanged = graph.add(values[0], previous, shared);
+    for (let at = 1; at < values.length; at += 1) graph.add(values[at]);
+    if (graph.isCacheable && !graph.hasNewSharing) return { graph, previous, isUnchanged };
+    // Getters can share other objects at each traversal, so a third one compares nothing.
+    const comparesAgain = graph.isCacheable && shared === undefined;
+    return this.#traverse(
+      values,
+      refs,
+      pathOf,
+      maxLength,
+      comparesAgain ? previous : undefined,
+      graph.repeated,
+    );
   }
 
-  #formOf(value: object, refs: Refs): Form {
+  /** Returns the outermost level of an object as it is stored. */
+  formOf(value: object, refs: Refs): Form {
     let prototype = Object.getPrototypeOf(value);
     if (prototype === Date.prototype) return builtInFormOf(value);
     const address = refs.addressOf(value);

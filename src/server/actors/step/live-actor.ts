@@ -5,6 +5,7 @@ import { replaceObjects } from '../../../core/util/containers.ts';
 import { type ActorType, type ActorTypes, knowsEvent } from '../model/actor-types.ts';
 import { Capture } from '../model/capture.ts';
 import type { DataSource } from '../model/child-data.ts';
+import { ContextCache } from '../model/context-cache.ts';
 import type { ChildIndex } from '../model/details.ts';
 import {
   type ChildRecord,
@@ -154,6 +155,7 @@ export class LiveActor implements xstate.SystemHooks, Refs {
   readonly type: ActorType;
   readonly name: string;
   readonly root: Actor;
+  readonly contextCache: ContextCache;
   /** The descendants that this copy has loaded or created, by key. New ones are in creation order. */
   readonly children = new Map<string, LiveChild>();
   /** Null for a new actor. */
@@ -212,6 +214,7 @@ export class LiveActor implements xstate.SystemHooks, Refs {
     this.types = types;
     this.type = type;
     this.name = name;
+    this.contextCache = new ContextCache(name);
     this.#context = context;
     this.#delaysFromMs = context.nowMs;
     this.root = xstate.createRoot(name, type.systemId, this);

@@ -203,6 +203,7 @@ class Loader implements StoredChildren {
       this.#view,
       this.details,
       live,
+      live.contextCache,
     );
     if ($events !== undefined) live.addDelayedEvents(live.root, $events);
     const data = {

@@ -85,6 +85,7 @@ class Saver {
       delayed,
       pathOf,
       this.#collectRefs(referenced),
+      this.#live.contextCache,
     );
     const children = shareData(this.#saveChildren(referenced), view, this.#live.stored?.source ?? null);
     const parts = timers.length + children.length;
