@@ -122,6 +122,25 @@ export function interceptActions(
   scopeOf(actor).actionExecutor = (action) => run(action, execute);
 }
 
+type DetachedScope = AnyActorScope & { ownExecutor?: AnyActorScope['actionExecutor'] };
+
+/**
+ * Lets the objects of a short-lived actor die young. Each microstep of XState assigns a function literal to the scope.
+ * V8 allocates it in the old generation, where it keeps the scope's executor and the executed actions alive. After this
+ * call, neither leads to the actor.
+ */
+export function detachExecutor(actor: object): void {
+  const scope: DetachedScope = scopeOf(actor);
+  scope.ownExecutor ??= scope.actionExecutor;
+  scope.actionExecutor = executeAndForget;
+}
+
+function executeAndForget(action: ResolvedAction): void {
+  const copy = { ...action };
+  Object.assign(action, { info: undefined, params: undefined, exec: undefined });
+  (scopeOf(copy.info.self) as DetachedScope).ownExecutor!(copy);
+}
+
 /**
  * Takes over a system's delivery of events, its inspection and its timers. If a function literal is assigned directly to
  * a property, V8 allocates it in the old generation, so this uses `Object.assign`.

@@ -609,6 +609,7 @@ export class LiveActor implements xstate.SystemHooks, Refs {
    */
   observe(actor: Actor): void {
     if (!this.types.environment.runsActions) xstate.skipOwnActions(actor);
+    xstate.detachExecutor(actor);
     const recordNotification = (kind: LiveActor['notifications'][number][1], value?: unknown) => {
       if (this.phase === 'stepping') this.notifications.push([actor, kind, value]);
     };
