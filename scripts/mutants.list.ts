@@ -1206,7 +1206,7 @@ export const MUTANTS: readonly Mutant[] = [
   // Creation and event are one commit.
   {
     name: 'an actor is created without its event',
-    file: 'src/server/actors/step/step.ts',
+    file: 'src/server/actors/step/run-machine.ts',
     search: 'if (!isCreation(cause)) {',
     replace: "if (!isCreation(cause) && (stored !== null || !('input' in cause))) {",
     test: 'test/server/testing/simulator/source-options.test.ts',

@@ -13,7 +13,7 @@ import { nameOf } from '../actors/model/record.ts';
 import { toRichJson } from '../actors/model/tagged-json.ts';
 import { MAX_IMPORT_BYTES } from '../actors/step/export.ts';
 import { formatHistoryItem } from '../actors/step/history.ts';
-import { isCurrent } from '../actors/step/step.ts';
+import { isCurrent } from '../actors/step/show.ts';
 import { Cursors } from '../http/cursors.ts';
 import { findClient, parseDeadline } from '../http/deadlines.ts';
 import { type Caller, unlessForbidden } from '../http/disclosure.ts';

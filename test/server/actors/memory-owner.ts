@@ -11,7 +11,7 @@ import { Owner } from '../../../src/server/actors/owner/owner.ts';
 import type { Permits } from '../../../src/server/actors/owner/permits.ts';
 import type { OwnerDependencies } from '../../../src/server/actors/owner/ports.ts';
 import type { ActorStore, Loaded } from '../../../src/server/actors/owner/store.ts';
-import { show } from '../../../src/server/actors/step/step.ts';
+import { show } from '../../../src/server/actors/step/show.ts';
 import { STILL } from '../../../src/server/testing/scenario/world.ts';
 import {
   type ActorChange,

@@ -10,7 +10,7 @@ import type { Issue } from '../model/schemas.ts';
 import { exportActor } from '../step/export.ts';
 import { checkImport, packImport, SnapshotMismatch } from '../step/import.ts';
 import { LiveActor, type StepContext } from '../step/live-actor.ts';
-import { show } from '../step/step.ts';
+import { show } from '../step/show.ts';
 import type { ShowCall } from './protocol.ts';
 import { type ValidateCall, validateField } from './validation.ts';
 

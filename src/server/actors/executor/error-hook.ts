@@ -1,6 +1,6 @@
 import { splitName } from '../model/record.ts';
 import { describeError } from '../model/values.ts';
-import type { UserCodeFault } from '../step/step.ts';
+import type { UserCodeFault } from '../step/cause.ts';
 import type { ErrorOrigin, OnError, RunnerDependencies } from './ports.ts';
 
 export function locateError(name: string, event: unknown, suspended: boolean): ErrorOrigin {

@@ -12,7 +12,7 @@ import { createStepper } from '../../../core/runtime/step.ts';
 import { innerFrames } from '../../../core/util/format.ts';
 import { TransientMap } from '../../../core/util/transient-map.ts';
 import type { Notice } from '../../../core/wire/notice.ts';
-import { formatName } from '../step/step.ts';
+import { formatName } from '../step/refusals.ts';
 import type { RunnerDependencies } from './ports.ts';
 import type { ActorReport, CallResult, Command, ExecutorReport } from './protocol.ts';
 

@@ -2,8 +2,8 @@ import type { ExecutorTask } from '../../../../machines/server/executor.machine.
 import type { Timers } from '../../../core/runtime/ports.ts';
 import type { ActorTypes } from '../model/actor-types.ts';
 import type { ActorTracer } from '../step/actor-monitor.ts';
+import type { UserCodeFault } from '../step/cause.ts';
 import type { TimeAccount } from '../step/live-actor.ts';
-import type { UserCodeFault } from '../step/step.ts';
 import type { ExecutorReport } from './protocol.ts';
 
 /** The dependencies of a `Runner`, the object that runs user code inside the executor. */

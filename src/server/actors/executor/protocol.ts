@@ -4,9 +4,9 @@ import type { ActorChange, ActorRow, RowDelta } from '../../wire/actor-changes.t
 import type { ChildRecord, Invocation } from '../model/record.ts';
 import type { SlotRequest } from '../model/sources.ts';
 import type { AttemptOutcome } from '../step/actor-monitor.ts';
+import type { Cause, Suspension, UserCodeFault } from '../step/cause.ts';
 import type { Address } from '../step/live-actor.ts';
 import type { StepResult } from '../step/result.ts';
-import type { Cause, Suspension, UserCodeFault } from '../step/step.ts';
 
 /**
  * This file defines the messages between a node and its executor, which runs the user's code. Messages are plain data

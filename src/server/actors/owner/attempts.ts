@@ -1,6 +1,7 @@
 import { invariant } from '../../../../machines/assert.ts';
 import type { AttemptKind, IdempotencyKey, Outcome } from '../../wire/operations.ts';
-import { type Edit, formatName } from '../step/step.ts';
+import type { Edit } from '../step/cause.ts';
+import { formatName } from '../step/refusals.ts';
 import type { ActiveRequest } from './idempotency.ts';
 import type { Job, JobQueue, LoadedActor } from './queue.ts';
 import type { ActorStore } from './store.ts';

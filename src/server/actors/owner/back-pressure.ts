@@ -1,4 +1,4 @@
-import { formatName } from '../step/step.ts';
+import { formatName } from '../step/refusals.ts';
 import type { Outbox } from './outbox.ts';
 import type { OwnerDependencies } from './ports.ts';
 import type { Job, JobQueue } from './queue.ts';

@@ -1,7 +1,7 @@
 import type { ExecutorEnding, ExecutorTask } from '../../../../machines/server/executor.machine.ts';
 import { counted } from '../../../core/util/format.ts';
 import type { Source } from '../model/sources.ts';
-import { formatName } from '../step/step.ts';
+import { formatName } from '../step/refusals.ts';
 import { CulpritSearch, type SearchStep } from './culprit-search.ts';
 import type { OwnerDependencies } from './ports.ts';
 import { type Concurrency, Throttle } from './throttle.ts';

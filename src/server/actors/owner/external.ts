@@ -6,7 +6,7 @@ import { isClientEvent, type ValidateCall, type Validation } from '../executor/v
 import { findRouteProblem, knowsEvent } from '../model/actor-types.ts';
 import { splitName } from '../model/record.ts';
 import type { Issue } from '../model/schemas.ts';
-import type { Checked } from '../step/step.ts';
+import type { Checked } from '../step/cause.ts';
 import type { OwnerDependencies } from './ports.ts';
 
 type ValidMessage = Extract<Checked, { kind: 'valid' }>;

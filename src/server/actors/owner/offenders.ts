@@ -1,7 +1,7 @@
 import type { JsonEvent } from '../../../../machines/operations.ts';
 import { fromJson } from '../../../../machines/parse-json.ts';
 import { explainEvent, splitName } from '../model/record.ts';
-import { formatName } from '../step/step.ts';
+import { formatName } from '../step/refusals.ts';
 import type { OwnerDependencies } from './ports.ts';
 import type { Job } from './queue.ts';
 

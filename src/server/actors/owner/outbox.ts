@@ -9,8 +9,9 @@ import {
 } from '../../wire/actor-changes.ts';
 import type { JobCause } from '../executor/protocol.ts';
 import { splitName } from '../model/record.ts';
+import type { Edit } from '../step/cause.ts';
+import { formatName } from '../step/refusals.ts';
 import { holdsMessage, type StepResult, writesOf } from '../step/result.ts';
-import { type Edit, formatName } from '../step/step.ts';
 import { FairQueue, type Flow } from './fair-queue.ts';
 import type { ActorStore } from './store.ts';
 

@@ -4,7 +4,7 @@ import type { ActorRow } from '../../wire/actor-changes.ts';
 import type { ActorOperation } from '../../wire/operations.ts';
 import { countOrders, type JobCause, type StepReport } from '../executor/protocol.ts';
 import { splitName } from '../model/record.ts';
-import type { Edit, UserCodeFault } from '../step/step.ts';
+import type { Edit, UserCodeFault } from '../step/cause.ts';
 import { FairQueue, type Flow } from './fair-queue.ts';
 import type { ActiveRequest } from './idempotency.ts';
 import type { OwnerDependencies } from './ports.ts';

@@ -5,9 +5,11 @@ import type { Outcome } from '../../wire/operations.ts';
 import type { JobCause, ShowCall, StepReport } from '../executor/protocol.ts';
 import { knowsEvent } from '../model/actor-types.ts';
 import { explainActor, explainEvent, splitName } from '../model/record.ts';
+import type { Edit } from '../step/cause.ts';
 import { formatEarlierVersion } from '../step/history.ts';
+import { formatName } from '../step/refusals.ts';
 import type { StepRefusal } from '../step/result.ts';
-import { type Edit, formatName, type Shown, showAsStored, showUnreadable } from '../step/step.ts';
+import { type Shown, showAsStored, showUnreadable } from '../step/show.ts';
 import type { OwnerDependencies } from './ports.ts';
 
 /** This file builds the responses to actor reads from committed rows. */

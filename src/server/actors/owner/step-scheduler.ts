@@ -11,9 +11,11 @@ import {
 } from '../executor/protocol.ts';
 import { maySaveTogether } from '../executor/shared-save.ts';
 import { parseDetails, restingStateOf } from '../model/record.ts';
+import { type Edit, isInspection } from '../step/cause.ts';
 import { createIdleContext } from '../step/live-actor.ts';
+import { formatName } from '../step/refusals.ts';
 import { HELD, refuse, type StepResult, UNCHANGED, writesOf } from '../step/result.ts';
-import { applyEdit, type Edit, formatName, isInspection, step } from '../step/step.ts';
+import { applyEdit, step } from '../step/step.ts';
 import type { StepAttempts } from './attempts.ts';
 import { BackPressure } from './back-pressure.ts';
 import type { Flow } from './fair-queue.ts';

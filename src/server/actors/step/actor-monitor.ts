@@ -15,8 +15,9 @@ import { stateText } from '../../../core/runtime/plain-data.ts';
 import type { ActorOperation, ClientOutcome } from '../../wire/operations.ts';
 import { type Invocation, parseValue, splitName } from '../model/record.ts';
 import { describeError } from '../model/values.ts';
+import { type Cause, isInspection } from './cause.ts';
+import type { LiveResult } from './result.ts';
 import { writesOf } from './result.ts';
-import { type Cause, isInspection, type LiveResult } from './step.ts';
 
 /** A single observation of actor activity, used to update the metrics. */
 export type Measurement =

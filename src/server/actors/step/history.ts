@@ -10,9 +10,9 @@ import { isError, isHttpExchange, isRejection, selectFields } from '../model/err
 import { parseDetails, splitName } from '../model/record.ts';
 import { isLongerThan, MAX_SHOWN_LENGTH } from '../model/values.ts';
 import { REJECTED, RESOLVED } from '../model/xstate.ts';
+import { type Cause, type Edit, eventTextOf, inputTextOf } from './cause.ts';
 import { isPacked } from './import.ts';
 import { type StepResult, writesOf } from './result.ts';
-import { type Cause, type Edit, eventTextOf, inputTextOf } from './step.ts';
 
 /**
  * This file builds the entries of an actor's history. Each entry is committed atomically with the step that it

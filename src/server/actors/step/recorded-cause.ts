@@ -2,8 +2,8 @@ import type { JsonEvent } from '../../../../machines/operations.ts';
 import { hash } from '../../../core/util/hash.ts';
 import type { ActorRow } from '../../wire/actor-changes.ts';
 import { plainText } from '../model/values.ts';
+import type { Cause, Edit } from './cause.ts';
 import type { Diagnostics } from './result.ts';
-import type { Cause, Edit } from './step.ts';
 
 /**
  * In `actorum sim`, every write of an actor carries its trigger. Clients cannot observe when timers fire or invocations

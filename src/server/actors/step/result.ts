@@ -64,6 +64,22 @@ export type Diagnostics = {
   readonly failure?: UserCodeFailure | undefined;
 };
 
+/** What the user's code has thrown, for the `onError` hook. */
+type Thrown = { readonly thrown?: unknown };
+
+/** How the user's machine has run. The `durable-actor` chart gets this as an event, and decides what follows. */
+export type MachineRun = Diagnostics &
+  Thrown &
+  (
+    | { readonly type: 'step.taken'; readonly isFinal: boolean; readonly result: LiveResult }
+    | { readonly type: 'step.ignored'; readonly row: ActorRow }
+    | { readonly type: 'step.unknown'; readonly reason: string; readonly isRefused?: true }
+    | { readonly type: 'step.failed' | 'step.unreadable'; readonly failure: UserCodeFailure }
+  );
+
+/** A result inside the executor, where it may refer to objects of user code. */
+export type LiveResult = StepResult & Thrown & { readonly forInvocations?: InvocationUpdate | undefined };
+
 export const UNCHANGED: StepResult = { kind: 'unchanged' };
 export const HELD: StepResult = { kind: 'held' };
 

@@ -20,7 +20,7 @@ import {
   withDeadLetters,
 } from '../../actors/owner/reads.ts';
 import type { StepRefusal } from '../../actors/step/result.ts';
-import type { Shown } from '../../actors/step/step.ts';
+import type { Shown } from '../../actors/step/show.ts';
 import { type HttpError, unavailable } from '../../util/http-error.ts';
 import type { OutboxMessage } from '../../wire/actor-changes.ts';
 import type { Outcome } from '../../wire/operations.ts';

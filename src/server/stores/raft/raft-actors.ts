@@ -22,7 +22,7 @@ import {
 } from '../../actors/owner/reads.ts';
 import type { ActorStore, Loaded } from '../../actors/owner/store.ts';
 import type { StopTimeout } from '../../actors/owner/wind-down.ts';
-import { showAsStored } from '../../actors/step/step.ts';
+import { showAsStored } from '../../actors/step/show.ts';
 import { type ActorChange, bytesOf, countMessage } from '../../wire/actor-changes.ts';
 import { encodeChange } from '../../wire/actor-encoding.ts';
 import { measureDelta } from '../../wire/delta.ts';

@@ -6,8 +6,9 @@ import { Timers } from '../../../tools/paths/timers.ts';
 import { endOfInvocation } from '../../actors/executor/attempts.ts';
 import { listInvocations, parseDetails } from '../../actors/model/record.ts';
 import { plainText } from '../../actors/model/values.ts';
+import type { Cause } from '../../actors/step/cause.ts';
 import { holdsMessage, writesOf } from '../../actors/step/result.ts';
-import { type Cause, step } from '../../actors/step/step.ts';
+import { step } from '../../actors/step/step.ts';
 import type { OutboxMessage } from '../../wire/actor-changes.ts';
 import { CREATE, type Roles, Scenario, type ScenarioOptions } from './scenario.ts';
 import {

@@ -14,8 +14,9 @@ import {
   parseDetails,
   parseView,
 } from '../../actors/model/record.ts';
+import type { Cause } from '../../actors/step/cause.ts';
 import { UNCHANGED, writesOf } from '../../actors/step/result.ts';
-import { type Cause, step } from '../../actors/step/step.ts';
+import { step } from '../../actors/step/step.ts';
 import type { ActorRow } from '../../wire/actor-changes.ts';
 
 /** The parts of an item of an actor's history (docs/http.md) that a replay needs, as plain JSON or in the richer encoding. */

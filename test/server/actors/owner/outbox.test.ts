@@ -10,7 +10,7 @@ import {
 } from 'xstate';
 import { knowsEvent } from '../../../../src/server/actors/model/actor-types.ts';
 import { Outbox } from '../../../../src/server/actors/owner/outbox.ts';
-import { formatName } from '../../../../src/server/actors/step/step.ts';
+import { formatName } from '../../../../src/server/actors/step/refusals.ts';
 import type { MessageQuery, OutboxMessage } from '../../../../src/server/wire/actor-changes.ts';
 import { MORE } from '../../../support/more.ts';
 import { MemoryOwner } from '../memory-owner.ts';

@@ -3,7 +3,7 @@ import { createMachine, sendTo } from 'xstate';
 import { Prng } from '../../../../src/core/util/prng.ts';
 import { ActorTypes } from '../../../../src/server/actors/model/actor-types.ts';
 import { parseDetails } from '../../../../src/server/actors/model/record.ts';
-import { explainUnknown, show } from '../../../../src/server/actors/step/step.ts';
+import { explainUnknown, show } from '../../../../src/server/actors/step/show.ts';
 import { STILL } from '../../../../src/server/testing/scenario/world.ts';
 import type { ActorRow } from '../../../../src/server/wire/actor-changes.ts';
 import { MORE, SOAK } from '../../../support/more.ts';

@@ -4,7 +4,7 @@ import { MODULE_MACHINES } from '../../../../src/core/runtime/introspection/mach
 import { ActorTypes } from '../../../../src/server/actors/model/actor-types.ts';
 import { isLaterVersion } from '../../../../src/server/actors/model/migration.ts';
 import { parseDetails } from '../../../../src/server/actors/model/record.ts';
-import { show } from '../../../../src/server/actors/step/step.ts';
+import { show } from '../../../../src/server/actors/step/show.ts';
 import { STILL } from '../../../../src/server/testing/scenario/world.ts';
 import { MemoryOwner } from '../memory-owner.ts';
 
