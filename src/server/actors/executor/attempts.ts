@@ -15,12 +15,13 @@ import {
 import { describeError } from '../model/values.ts';
 import * as xstate from '../model/xstate.ts';
 import type { AttemptOutcome, TracedAttempt } from '../step/actor-monitor.ts';
-import { createIdleContext, LiveActor, type LiveChild, type StepContext } from '../step/live-actor.ts';
+import { LiveActor, type LiveChild } from '../step/live-actor.ts';
 import { formatName } from '../step/refusals.ts';
 import { bindActorToRow, load } from '../step/restore.ts';
 import type { InvocationUpdate } from '../step/result.ts';
 import { save } from '../step/save.ts';
 import { isCurrent } from '../step/show.ts';
+import { createIdleContext, type StepContext } from '../step/step-context.ts';
 import { CommittedRefs } from './committed-refs.ts';
 import type { RunnerDependencies } from './ports.ts';
 import { ProgressEncoder } from './progress.ts';

@@ -9,8 +9,9 @@ import { splitName } from '../model/record.ts';
 import type { Issue } from '../model/schemas.ts';
 import { exportActor } from '../step/export.ts';
 import { checkImport, packImport, SnapshotMismatch } from '../step/import.ts';
-import { LiveActor, type StepContext } from '../step/live-actor.ts';
+import { LiveActor } from '../step/live-actor.ts';
 import { show } from '../step/show.ts';
+import type { StepContext } from '../step/step-context.ts';
 import type { ShowCall } from './protocol.ts';
 import { type ValidateCall, validateField } from './validation.ts';
 

@@ -3,7 +3,7 @@ import type { Timers } from '../../../core/runtime/ports.ts';
 import type { ActorTypes } from '../model/actor-types.ts';
 import type { ActorTracer } from '../step/actor-monitor.ts';
 import type { UserCodeFault } from '../step/cause.ts';
-import type { TimeAccount } from '../step/live-actor.ts';
+import type { TimeAccount } from '../step/step-context.ts';
 import type { ExecutorReport } from './protocol.ts';
 
 /** The dependencies of a `Runner`, the object that runs user code inside the executor. */

@@ -5,8 +5,8 @@ import type { ChildRecord, Invocation } from '../model/record.ts';
 import type { SlotRequest } from '../model/sources.ts';
 import type { AttemptOutcome } from '../step/actor-monitor.ts';
 import type { Cause, Suspension, UserCodeFault } from '../step/cause.ts';
-import type { Address } from '../step/live-actor.ts';
 import type { StepResult } from '../step/result.ts';
+import type { Address } from '../step/step-context.ts';
 
 /**
  * This file defines the messages between a node and its executor, which runs the user's code. Messages are plain data

@@ -10,12 +10,13 @@ import { listInvocations, parseDetails, restingStateOf, splitName } from '../mod
 import { describeError, shortText } from '../model/values.ts';
 import type { Cause, UserCodeFault } from '../step/cause.ts';
 import { buildHistoryStep, formatEvent } from '../step/history.ts';
-import { createIdleContext, LiveActor, type StepContext } from '../step/live-actor.ts';
+import { LiveActor } from '../step/live-actor.ts';
 import { encodeCause } from '../step/recorded-cause.ts';
 import { formatName } from '../step/refusals.ts';
 import { holdsMessage, type InvocationUpdate, writesOf } from '../step/result.ts';
 import { keepEvent } from '../step/run-machine.ts';
 import { step } from '../step/step.ts';
+import { createIdleContext, type StepContext } from '../step/step-context.ts';
 import { Attempts } from './attempts.ts';
 import { type ActorCalls, createActorCalls } from './calls.ts';
 import { faultToError, locateError, scheduleErrorHook } from './error-hook.ts';

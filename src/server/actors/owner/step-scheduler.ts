@@ -12,10 +12,10 @@ import {
 import { maySaveTogether } from '../executor/shared-save.ts';
 import { parseDetails, restingStateOf } from '../model/record.ts';
 import { type Edit, isInspection } from '../step/cause.ts';
-import { createIdleContext } from '../step/live-actor.ts';
 import { formatName } from '../step/refusals.ts';
 import { HELD, refuse, type StepResult, UNCHANGED, writesOf } from '../step/result.ts';
 import { applyEdit, step } from '../step/step.ts';
+import { createIdleContext } from '../step/step-context.ts';
 import type { StepAttempts } from './attempts.ts';
 import { BackPressure } from './back-pressure.ts';
 import type { Flow } from './fair-queue.ts';

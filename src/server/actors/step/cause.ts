@@ -2,7 +2,7 @@ import type { AnyEventObject } from 'xstate';
 import type { ActorRequest } from '../../../../machines/server/actor-requests.ts';
 import type { OutboxMessage } from '../../wire/actor-changes.ts';
 import type { Invocation } from '../model/record.ts';
-import type { Address } from './live-actor.ts';
+import type { Address } from './step-context.ts';
 
 /** This file defines what can trigger a step or an edit of an actor. */
 

@@ -20,13 +20,13 @@ type UnknownMessage = { readonly unknown: string };
 export function prepareDelivery(live: LiveActor, cause: Cause): Delivery | UnknownMessage | null {
   const { codec, environment } = live.types;
   if (cause.type === 'timer') {
-    const timer = live.timers.find(({ key }) => key === cause.key);
+    const timer = live.timers.pending.find(({ key }) => key === cause.key);
     // The timer is missing if a deploy removed its `after` transition. In that case, just save the actor without it.
     if (timer === undefined) return { event: { type: 'xstate.after' }, run: () => true };
     return { event: live.eventOf(timer), run: () => live.fire(timer) };
   }
   if (cause.type === 'fire') {
-    const timer = live.timers.find(({ key }) => key === (cause.timer ?? key));
+    const timer = live.timers.pending.find(({ key }) => key === (cause.timer ?? key));
     return timer === undefined ? null : { event: live.eventOf(timer), run: () => live.fire(timer) };
   }
   if (cause.type === 'invocation') {

@@ -68,7 +68,10 @@ class Exporter {
   write(): JsonText {
     const live = this.#live;
     const snapshot = this.#persist(live.root);
-    const timers = [...live.timers.map((timer) => this.#persistTimer(timer)), ...this.#listFiredTimers()];
+    const timers = [
+      ...live.timers.pending.map((timer) => this.#persistTimer(timer)),
+      ...this.#listFiredTimers(),
+    ];
     const values = listExactValues(live.types.codec, { snapshot, timers }, this.#refs);
     snapshot.actorum = omitUndefined({
       exportVersion: EXPORT_VERSION,
@@ -187,7 +190,7 @@ class Exporter {
     const { listed, unlisted } = this.#childLists.get(actor)!;
     const afters = xstate.isRunning(actor) ? [...xstate.listAfters(xstate.snapshotOf(actor))] : [];
     const firedTimers = afters
-      .filter((event) => !live.timers.some(({ id, from }) => id === event && from === key))
+      .filter((event) => !live.timers.pending.some(({ id, from }) => id === event && from === key))
       .map((event) =>
         omitUndefined({ event, due: null, child: unlessEmpty([...(this.#paths.get(actor) ?? [])]) }),
       );

@@ -9,7 +9,6 @@ import { ContextCache } from '../model/context-cache.ts';
 import type { ChildIndex } from '../model/details.ts';
 import {
   type ChildRecord,
-  type DelayedEvents,
   type Details,
   eventTypeOf,
   type Invocation,
@@ -17,69 +16,13 @@ import {
   splitName,
   type TimerRecord,
 } from '../model/record.ts';
-import { createThrowingStub, type Refs, shortText, Unstorable } from '../model/values.ts';
+import { type Refs, shortText, Unstorable } from '../model/values.ts';
 import type { Actor } from '../model/xstate.ts';
 import * as xstate from '../model/xstate.ts';
 import { DerivedKeys } from './keys.ts';
-
-/** The address of an actor: `[name]` for a top-level actor, or `[name, key]` for one of its children. */
-export type Address = readonly [name: string, child?: string];
-
-/** The two time budgets of a step. Only the time charged to `user` counts against the step timeout. */
-export type TimeAccount = 'user' | 'runtime';
-
-/** Consecutive events that share an in-memory actor and one save. */
-export type SaveGroup = {
-  /** The actor that earlier events have left unsaved, or null for the first event. */
-  readonly live: LiveActor | null;
-  /** Called after an event is delivered. Returns true if the next one will continue on `live` and save it. */
-  defer(live: LiveActor): boolean;
-};
-
-/** The clock, identifiers and callbacks that the runtime provides to a step. */
-export type StepContext = {
-  /** The wall-clock time of the step, in Unix milliseconds. */
-  readonly nowMs: number;
-  /** Reads the current wall-clock time. If omitted, time stays at `nowMs` for the whole step. */
-  readonly wallMs?: () => number;
-  readonly epoch: string;
-  /**
-   * A unique id for this step, for the keys of its timers, children and messages unless it has a stored cause. It is
-   * the empty string in the model checker (`actorum check`).
-   */
-  readonly token: string;
-  /** The step's W3C trace context. It is propagated to the step's invocations and outgoing messages. */
-  readonly traceparent?: string;
-  readonly group?: SaveGroup | undefined;
-  /** Charges the time from now on to an account, and returns the previous one. Omitted where steps have no deadline. */
-  readonly chargeTo?: ((account: TimeAccount) => TimeAccount) | undefined;
-  /** Returns a fault if the step has passed its deadline. Omitted where steps have none. */
-  readonly findOverrun?:
-    | (() => { readonly reason: string; readonly stack?: string | undefined } | null)
-    | undefined;
-  /** Receives each timer that the step starts. The model checker needs their order. */
-  readonly onTimer?: (key: string, delayMs: number) => void;
-  /** Receives the output of XState's `log` action. */
-  log(name: string, text: string): void;
-  /**
-   * Receives an event that user code sends after the step has ended, from an invocation or an asynchronous action.
-   * @param from the key of the sending invocation, or null if the sender is not an invocation
-   * @param promise set if the sender is an attempt of a promise
-   */
-  sendLater(
-    name: string,
-    from: string | null,
-    to: Address,
-    event: AnyEventObject,
-    promise?: { readonly traceparent: string | undefined },
-  ): void;
-};
-
-/** Returns a `StepContext` for loading an actor without running a step. It discards log lines and sent events. */
-export function createIdleContext(nowMs: number): StepContext {
-  return { nowMs, epoch: '', token: 'read', log() {}, sendLater() {} };
-}
-
+import { LiveTimers } from './live-timers.ts';
+import { ADDRESS, RemoteRefs } from './remote-refs.ts';
+import type { Address, StepContext, TimeAccount } from './step-context.ts';
 /** A child that is in memory. */
 export type LiveChild = {
   readonly actor: Actor;
@@ -119,28 +62,6 @@ const MANY_CHILDREN = 20;
  * The maximum number of microsteps per step. A step that exceeds it is assumed to be in an infinite loop, and fails.
  */
 const MAX_MICROSTEPS = 100_000;
-/** The number of new weak refs between two sweeps for those whose targets have been garbage-collected. */
-const REF_SWEEP_INTERVAL = 1000;
-const ADDRESS = Symbol('address');
-
-/** A ref to another durable actor. Like XState's own refs, it is an instance, so that immer and mutative make no draft of it. */
-class RemoteRef {
-  readonly [ADDRESS]: readonly string[];
-  readonly id: string;
-  readonly sessionId: string;
-  readonly send: (event: AnyEventObject) => void;
-  readonly toJSON = () => ({ xstate$$type: 1, id: this.id });
-  readonly getSnapshot = createThrowingStub(
-    () => new Error(`${this.id} is another durable actor, so its snapshot is not here; send it an event`),
-  );
-
-  constructor(address: readonly string[], sessionId: string, send: RemoteRef['send']) {
-    this[ADDRESS] = address;
-    this.id = sessionId;
-    this.sessionId = sessionId;
-    this.send = send;
-  }
-}
 const UNREAD_LOGIC = {
   getPersistedSnapshot: ({ value, children, ...data }: xstate.Snapshot) => data,
 } as unknown as AnyActorLogic;
@@ -160,8 +81,7 @@ export class LiveActor implements xstate.SystemHooks, Refs {
   readonly children = new Map<string, LiveChild>();
   /** Null for a new actor. */
   stored: StoredChildren | null = null;
-  /** The pending timers, sorted by due time. Stored records are shared between steps, and must not change. */
-  timers: TimerRecord[] = [];
+  readonly timers: LiveTimers;
   /** The number of children spawned without an explicit id. Used to generate their ids. */
   spawned = 0;
   readonly emitted: JsonText[] = [];
@@ -190,22 +110,16 @@ export class LiveActor implements xstate.SystemHooks, Refs {
   /** The children that this copy has created, by their parents. Those of the root are left out. */
   #newChildren: Map<Actor, Actor[]> | null = null;
   #onRef: ((child: Actor) => void) | null = null;
-  #delayedEvents: Map<Actor, DelayedEvents> | null = null;
   /** The number of children that this step has started or stopped. */
   #childActions = 0;
-  #remoteRefs: Map<string, object> | null = null;
+  #remoteRefs: RemoteRefs | null = null;
   #labels: WeakMap<object, number> | null = null;
-  /** Refs to other actors that arrived after the step, by `sessionId`. Reusing them keeps `===` on refs working. */
-  #lateRefs: Map<string, WeakRef<object>> | null = null;
   /** The actors that took a transition for the event being delivered. */
   #transitionedActors: Actor[] = [];
   #microsteps = 0;
   #keyCount = 0;
   /** Set if the step has a stored cause. Otherwise its keys come from its token. */
   #derivedKeys: DerivedKeys | null = null;
-  /** The timers that this step has set. Their delays count from `#delaysFromMs`. */
-  readonly #newTimers: { dueMs: number }[] = [];
-  #delaysFromMs: number;
   /** The most recent `type/id` name that `system.get` failed to resolve. `onSendTo` reports it as an error. */
   #unresolvedName: string | null = null;
   #fault: Error | null = null;
@@ -216,7 +130,7 @@ export class LiveActor implements xstate.SystemHooks, Refs {
     this.name = name;
     this.contextCache = new ContextCache(name);
     this.#context = context;
-    this.#delaysFromMs = context.nowMs;
+    this.timers = new LiveTimers(context);
     this.root = xstate.createRoot(name, type.systemId, this);
     this.observe(this.root);
   }
@@ -291,9 +205,7 @@ export class LiveActor implements xstate.SystemHooks, Refs {
    */
   fire(timer: TimerRecord): true {
     this.deriveKeysFrom('timer', timer.key);
-    this.timers = this.timers.filter((other) => other !== timer);
-    // Match XState's behavior: once a timer fires, other timers with the same id can no longer be cancelled.
-    this.#shadowTimers(timer);
+    this.timers.takeFired(timer);
     const to = (timer.to as Address) ?? this.#addressOfKey(timer.from);
     if (this.lacksEventOf(timer)) this.outgoing.push([to, this.#capture(this.eventOf(timer))]);
     else this.deliver(to, this.eventOf(timer));
@@ -303,16 +215,7 @@ export class LiveActor implements xstate.SystemHooks, Refs {
   /** Returns the event of a timer. This loads the child that has set it. */
   eventOf(timer: TimerRecord): AnyEventObject {
     const sender = timer.from === undefined ? this.root : this.loadChild(timer.from)?.actor;
-    return (sender && this.findDelayedEvents(sender)?.[timer.key]) ?? { type: eventTypeOf(timer) };
-  }
-
-  findDelayedEvents(sender: Actor): DelayedEvents | undefined {
-    return this.#delayedEvents?.get(sender);
-  }
-
-  addDelayedEvents(sender: Actor, events: DelayedEvents): void {
-    this.#delayedEvents ??= new Map();
-    this.#delayedEvents.set(sender, Object.assign(this.findDelayedEvents(sender) ?? {}, events));
+    return (sender && this.timers.findEvents(sender)?.[timer.key]) ?? { type: eventTypeOf(timer) };
   }
 
   /** True if the timer's receiver is this actor or one of its child machines, and does not know the event type at all. */
@@ -478,24 +381,19 @@ export class LiveActor implements xstate.SystemHooks, Refs {
     if (to === undefined) throw new Error(`it delays ${event.type} for an actor that it has not spawned`);
     const from = this.keyOf(source);
     const ms = Math.max(0, delayMs) || 0;
-    this.#rebaseTimers();
+    const fromMs = this.timers.rebase();
     const timer = {
       key:
         this.#derivedKeys?.create(['timer', stableIdOf(source), id, to[0], event?.type]) ??
-        this.#createKey('', (key) => this.timers.some((other) => other.key === key)),
-      dueMs: this.#delaysFromMs + this.types.environment.scaleDelay(ms),
+        this.#createKey('', (key) => this.timers.pending.some((other) => other.key === key)),
+      dueMs: fromMs + this.types.environment.scaleDelay(ms),
       id: id === undefined ? undefined : String(id),
       type: event?.type === id ? undefined : String(event?.type),
       from,
       to: target === source ? undefined : (to as readonly string[]),
     };
-    if (!hasOnlyType(event)) this.addDelayedEvents(source, { [timer.key]: event });
-    // The model checker reuses the keys of timers that have fired, so remove any event that an earlier timer has left.
-    else delete this.findDelayedEvents(source)?.[timer.key];
-    this.#shadowTimers(timer);
-    this.#newTimers.push(timer);
     this.#context.onTimer?.(timer.key, ms);
-    this.timers.splice(this.timers.findLastIndex(({ dueMs }) => dueMs <= timer.dueMs) + 1, 0, timer);
+    this.timers.add(timer, source, event);
   }
 
   /** Sets a timer for a fixed time in Unix milliseconds, which may have passed. */
@@ -506,16 +404,11 @@ export class LiveActor implements xstate.SystemHooks, Refs {
     fixed: Pick<TimerRecord, 'dueMs' | 'id' | 'isShadowed'>,
   ): void {
     this.schedule(source, target, event, 0, fixed.isShadowed ? undefined : fixed.id);
-    const timer = this.#newTimers.pop() as TimerRecord;
-    this.timers = [...this.timers.filter((other) => other !== timer), { ...timer, ...fixed }];
-    this.timers.sort((a, b) => a.dueMs - b.dueMs);
+    this.timers.fixLatest(fixed);
   }
 
   cancel(source: Actor, id?: string): void {
-    const from = this.keyOf(source);
-    this.timers = this.timers.filter(
-      (timer) => timer.from !== from || timer.isShadowed || (id !== undefined && timer.id !== id),
-    );
+    this.timers.cancel(this.keyOf(source), id);
   }
 
   log(...parts: unknown[]): void {
@@ -545,15 +438,7 @@ export class LiveActor implements xstate.SystemHooks, Refs {
   refOf(address: readonly string[]): object {
     const [name = '', key] = address;
     const localActor = name === this.name ? this.findActor(key) : undefined;
-    if (localActor !== undefined) return localActor;
-    this.#remoteRefs ??= new Map();
-    const sessionId = key ?? name;
-    const ref: object =
-      this.#remoteRefs.get(sessionId) ??
-      this.#lateRefs?.get(sessionId)?.deref() ??
-      new RemoteRef(address, sessionId, (event) => this.relay(undefined, ref as Actor, event));
-    this.#remoteRefs.set(sessionId, ref);
-    return ref;
+    return localActor ?? this.#remote.refOf(address);
   }
 
   /**
@@ -567,40 +452,15 @@ export class LiveActor implements xstate.SystemHooks, Refs {
       const localActor = address[0] === this.name ? this.findActor(address[1]) : undefined;
       return (
         localActor ??
-        (this.phase === 'ended' ? this.#internRef(object as Actor, address) : this.refOf(address))
+        (this.phase === 'ended' ? this.#remote.intern(object as Actor, address) : this.refOf(address))
       );
     };
     return replaceObjects(value, toOwnRef, limit);
   }
 
-  /** Returns this copy's one ref with this `sessionId`. Refs are held weakly, because a callback may run for days. */
-  #internRef(ref: Actor, [name]: Address): object {
-    this.#lateRefs ??= new Map();
-    // Without its row, a copy decodes refs to its own children as remote ones, which have no snapshot.
-    const isChild = name === this.name && !(ADDRESS in ref);
-    const remote = isChild ? undefined : this.#remoteRefs?.get(ref.sessionId);
-    const existing = remote ?? this.#lateRefs.get(ref.sessionId)?.deref();
-    if (existing !== undefined) return existing;
-    const wrapped = this.#wrapForeignRef(ref, isChild);
-    this.#lateRefs.set(ref.sessionId, new WeakRef(wrapped));
-    if (this.#lateRefs.size % REF_SWEEP_INTERVAL === 0)
-      for (const [sessionId, weak] of this.#lateRefs)
-        if (weak.deref() === undefined) this.#lateRefs.delete(sessionId);
-    return wrapped;
-  }
-
-  /** Wraps the ref of another copy, so that it sends through this one. */
-  #wrapForeignRef(ref: Actor, isChild: boolean): Actor {
-    const overrides = {
-      send: (event: AnyEventObject) => this.relay(undefined, ref, event),
-      ...(isChild && { system: this.root.system }),
-    };
-    const proxy = new Proxy(ref, {
-      get: (_, name) => Reflect.get(Object.hasOwn(overrides, name) ? overrides : ref, name),
-      set: (_, name, value) => Reflect.set(overrides, name, value),
-    });
-    if (isChild) this.#onRef?.(proxy);
-    return proxy;
+  get #remote(): RemoteRefs {
+    this.#remoteRefs ??= new RemoteRefs(this, (child) => this.#onRef?.(child));
+    return this.#remoteRefs;
   }
 
   /**
@@ -674,29 +534,6 @@ export class LiveActor implements xstate.SystemHooks, Refs {
     if (this.#childActions === MANY_CHILDREN) this.#context.chargeTo?.('runtime');
   }
 
-  /** Marks the pending timers that have the same sender and id as this one. */
-  #shadowTimers({ id, from }: TimerRecord): void {
-    if (id === undefined) return;
-    for (let position = 0; position < this.timers.length; position += 1) {
-      const timer = this.timers[position]!;
-      if (timer.from !== from || timer.id !== id || timer.isShadowed) continue;
-      const mutableTimer = this.#newTimers.includes(timer) ? timer : { ...timer };
-      this.timers[position] = Object.assign(mutableTimer, { isShadowed: true } as const);
-    }
-  }
-
-  /**
-   * Makes the step's timers count from the current time, because the machine may have computed a delay from
-   * `Date.now()`. All of them shift by the same amount, so their order depends only on their delays.
-   */
-  #rebaseTimers(): void {
-    const elapsedMs = (this.#context.wallMs?.() ?? 0) - this.#delaysFromMs;
-    if (elapsedMs <= 0) return;
-    this.#delaysFromMs += elapsedMs;
-    for (const timer of this.#newTimers) timer.dueMs += elapsedMs;
-    if (this.#newTimers.length > 0) this.timers.sort((a, b) => a.dueMs - b.dueMs);
-  }
-
   #addressOfKey(key: string | undefined): Address {
     return key === undefined ? [this.name] : [this.name, key];
   }
@@ -751,9 +588,4 @@ export class LiveActor implements xstate.SystemHooks, Refs {
 /** Returns an actor's id for a derived key. A generated id depends on earlier steps, so the actor's key replaces it. */
 function stableIdOf({ id, sessionId }: Actor): string {
   return /^x:\d+$/.test(id) ? sessionId : id;
-}
-
-/** Reports whether an event consists of its type. */
-function hasOnlyType(event: AnyEventObject): boolean {
-  return typeof event?.type === 'string' && event.constructor === Object && Object.keys(event).length === 1;
 }

@@ -128,7 +128,7 @@ class Loader implements StoredChildren {
     const live = this.#live;
     live.phase = 'loading';
     live.spawned = this.details.spawned ?? 0;
-    live.timers = this.details.timers?.slice() ?? [];
+    live.timers.pending = this.details.timers?.slice() ?? [];
     this.#loadRoot();
     if (this.#isLazy) this.#registerChildren();
     else for (const record of this.index.all) this.#loadChild(live.findStored(record), record, this.source);
@@ -205,7 +205,7 @@ class Loader implements StoredChildren {
       live,
       live.contextCache,
     );
-    if ($events !== undefined) live.addDelayedEvents(live.root, $events);
+    if ($events !== undefined) live.timers.addEvents(live.root, $events);
     const data = {
       status: status === 'error' || status === 'paused' || replacement ? 'active' : status,
       context,
@@ -295,7 +295,7 @@ class Loader implements StoredChildren {
       else if (current.start.length > 0) this.toStart.push([actor, node, current.start]);
     }
     this.hasChanged ||= entered.length > 0;
-    if (this.#isLazy || live.timers.length + this.index.all.length === 0) return;
+    if (this.#isLazy || live.timers.pending.length + this.index.all.length === 0) return;
     const currentDeclarations = [...nodes.flatMap(describeState), ...describeSpawns(machine)];
     // A deploy leaves most children as they are, and matching thousands of them is slow.
     const isUntouched =
@@ -319,7 +319,7 @@ class Loader implements StoredChildren {
     const text = readData(record, source!);
     const decode = () => live.types.codec.decode(text, live) as ChildData;
     const { $lost, $events, ...data } = decode();
-    if ($events !== undefined) live.addDelayedEvents(actor, $events);
+    if ($events !== undefined) live.timers.addEvents(actor, $events);
     if (this.#isForStep) live.observe(actor);
     const parent = xstate.parentOf(actor)!;
     const invoke = this.#invokes.get(record);
@@ -397,7 +397,7 @@ class Loader implements StoredChildren {
   /** Returns the declaration ids of a machine's running `after` timers, invocations and inline-spawned children. */
   #listRunning(actor: Actor): ReadonlySet<string> {
     const key = this.#live.keyOf(actor);
-    const timers = this.#live.timers.filter((timer) => timer.from === key && isAfter(timer));
+    const timers = this.#live.timers.pending.filter((timer) => timer.from === key && isAfter(timer));
     const children = this.index.childrenOf(key).filter(({ hasEnded }) => !hasEnded);
     return new Set([
       ...timers.map(({ id }) => id!),
@@ -417,7 +417,7 @@ class Loader implements StoredChildren {
     const live = this.#live;
     const key = live.keyOf(actor);
     const isAfterOfActor = (timer: TimerRecord) => timer.from === key && isAfter(timer);
-    live.timers = live.timers
+    live.timers.pending = live.timers.pending
       .filter((timer) => !isAfterOfActor(timer) || matches.has(timer.id!))
       .map((timer) => (isAfterOfActor(timer) ? { ...timer, id: matches.get(timer.id!) } : timer));
   }
@@ -581,7 +581,7 @@ export function startStateWork(
   const evaluate = (given: unknown) =>
     typeof given === 'function' ? given({ ...args, system: actor.system }) : given;
   for (const { eventType, delay } of node.after) {
-    if (live.timers.some(({ id, from }) => id === eventType && from === live.keyOf(actor))) continue;
+    if (live.timers.pending.some(({ id, from }) => id === eventType && from === live.keyOf(actor))) continue;
     if (ids?.includes(eventType) === false) continue;
     hasStarted = true;
     const ms = evaluate(typeof delay === 'string' ? machine.implementations.delays[delay] : delay);

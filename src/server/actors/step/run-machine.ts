@@ -15,12 +15,13 @@ import { END_EVENT_TYPES } from '../model/xstate.ts';
 import { type Cause, hasType, inputTextOf, isCreation, type UserCodeFault } from './cause.ts';
 import { prepareDelivery } from './delivery.ts';
 import { importActor } from './import.ts';
-import { LiveActor, type StepContext } from './live-actor.ts';
+import { LiveActor } from './live-actor.ts';
 import { describeCause, formatName, MAX_REASON_LENGTH } from './refusals.ts';
 import { NO_UPGRADE, type Replacement, restore, UnreadableChild } from './restore.ts';
 import type { LiveResult, MachineRun, Stepped, StepResult } from './result.ts';
 import { MAX_ROW_LENGTH, save } from './save.ts';
 import { isCurrent } from './show.ts';
+import type { StepContext } from './step-context.ts';
 
 /** This file runs the user's machine for one step: it loads the actor, delivers the event, and saves the result. */
 

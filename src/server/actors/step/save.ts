@@ -66,7 +66,7 @@ class Saver {
   constructor(live: LiveActor) {
     this.#live = live;
     this.#isActive = xstate.snapshotOf(live.root).status === 'active';
-    this.#timers = live.timers.filter(({ to, from }) => {
+    this.#timers = live.timers.pending.filter(({ to, from }) => {
       if (to === undefined) return this.#isRunning(from);
       return this.#isRunning(to[0] === live.name ? to[1] : undefined);
     });
@@ -288,7 +288,7 @@ class Saver {
 
   /** Returns the events of an actor's pending timers, except those that consist of a type. */
   #listDelayedEvents(sender: Actor): DelayedEvents | undefined {
-    const events = this.#live.findDelayedEvents(sender);
+    const events = this.#live.timers.findEvents(sender);
     if (events === undefined) return undefined;
     this.#timerKeys ??= new Set(this.#timers.map(({ key }) => key));
     const pending = Object.entries(events).filter(([key]) => this.#timerKeys?.has(key));

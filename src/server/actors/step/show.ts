@@ -13,10 +13,11 @@ import {
 import { describeError } from '../model/values.ts';
 import { resolveNodes } from '../model/xstate.ts';
 import { prepareMessage } from './delivery.ts';
-import { LiveActor, type StepContext } from './live-actor.ts';
+import { LiveActor } from './live-actor.ts';
 import { describeMissingType, formatName } from './refusals.ts';
 import { restore } from './restore.ts';
 import { save } from './save.ts';
+import type { StepContext } from './step-context.ts';
 
 /** This file shows a stored actor as the current code would load it, without taking a step. */
 
@@ -67,7 +68,7 @@ export function show(types: ActorTypes, name: string, row: ActorRow, context: St
     const { hasChanged, dropped, start } = restore(live, row);
     for (const { key } of live.stored?.index.all ?? []) live.loadChild(key);
     const migrated = hasChanged ? save(live) : row;
-    const unknown = live.timers.filter((timer) => live.lacksEventOf(timer)).map(eventTypeOf);
+    const unknown = live.timers.pending.filter((timer) => live.lacksEventOf(timer)).map(eventTypeOf);
     // Also try to start and save the timers and invocations of the migration, to detect errors that a step would hit.
     if (start()) save(live);
     const shown = isHalted ? row : migrated;

@@ -27,13 +27,14 @@ import {
 } from '../model/record.ts';
 import { describeError } from '../model/values.ts';
 import { type Cause, type Edit, inputTextOf, type UserCodeFault } from './cause.ts';
-import { LiveActor, type StepContext } from './live-actor.ts';
+import { LiveActor } from './live-actor.ts';
 import { buildRefusal, formatName, MAX_REASON_LENGTH, refuseUnknownType } from './refusals.ts';
 import { restore } from './restore.ts';
 import type { LiveResult, MachineRun } from './result.ts';
 import { HELD, refuse, type StepResult, UNCHANGED, type UserCodeFailure } from './result.ts';
 import { runMachine } from './run-machine.ts';
 import { isCurrent, show } from './show.ts';
+import type { StepContext } from './step-context.ts';
 
 /**
  * This file executes one step of a durable actor: given the stored row and a trigger, it computes the new row. It is

@@ -22,7 +22,7 @@ import { ActorTypes } from '../../../../src/server/actors/model/actor-types.ts';
 import { listInvocations, parseDetails } from '../../../../src/server/actors/model/record.ts';
 import { MAX_COUNTED_ATTEMPTS } from '../../../../src/server/actors/owner/attempts.ts';
 import { CulpritSearch } from '../../../../src/server/actors/owner/culprit-search.ts';
-import type { TimeAccount } from '../../../../src/server/actors/step/live-actor.ts';
+import type { TimeAccount } from '../../../../src/server/actors/step/step-context.ts';
 import { Schedule, simulatedTimers } from '../../../../src/tools/simulator/schedule.ts';
 import { SOAK } from '../../../support/more.ts';
 import { MemoryOwner, tickingClock } from '../memory-owner.ts';

@@ -7,8 +7,8 @@ import { modelOf } from '../../../../src/core/runtime/introspection/model.ts';
 import { inheritFlags } from '../../../../src/server/actors/executor/child-process.ts';
 import { buildOutlinedTypes, describeTypes } from '../../../../src/server/actors/executor/outline.ts';
 import { ActorTypes, listMachines } from '../../../../src/server/actors/model/actor-types.ts';
-import { createIdleContext } from '../../../../src/server/actors/step/live-actor.ts';
 import { step } from '../../../../src/server/actors/step/step.ts';
+import { createIdleContext } from '../../../../src/server/actors/step/step-context.ts';
 import { describeState } from '../../../../src/server/http/actor-responses.ts';
 
 const cyclic: { self?: unknown } = {};

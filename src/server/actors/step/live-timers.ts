@@ -1,0 +1,91 @@
+import type { AnyEventObject } from 'xstate';
+import type { DelayedEvents, TimerRecord } from '../model/record.ts';
+import type { Actor } from '../model/xstate.ts';
+import type { StepContext } from './step-context.ts';
+
+/** The pending timers of an in-memory actor and its children, and the events that they will send. */
+export class LiveTimers {
+  /** Sorted by due time. Stored records are shared between steps, and must not change. */
+  pending: TimerRecord[] = [];
+  readonly #context: Pick<StepContext, 'wallMs'>;
+  #events: Map<Actor, DelayedEvents> | null = null;
+  /** The timers that this step has set. Their delays count from `#delaysFromMs`. */
+  readonly #newTimers: { dueMs: number }[] = [];
+  #delaysFromMs: number;
+
+  constructor(context: Pick<StepContext, 'nowMs' | 'wallMs'>) {
+    this.#context = context;
+    this.#delaysFromMs = context.nowMs;
+  }
+
+  /** Adds a timer whose due time counts from the result of `rebase`. */
+  add(timer: TimerRecord, sender: Actor, event: AnyEventObject): void {
+    if (!hasOnlyType(event)) this.addEvents(sender, { [timer.key]: event });
+    // The model checker reuses the keys of timers that have fired, so remove any event that an earlier timer has left.
+    else delete this.findEvents(sender)?.[timer.key];
+    this.#shadow(timer);
+    this.#newTimers.push(timer);
+    this.pending.splice(this.pending.findLastIndex(({ dueMs }) => dueMs <= timer.dueMs) + 1, 0, timer);
+  }
+
+  /** Gives the latest new timer a fixed due time. */
+  fixLatest(fixed: Pick<TimerRecord, 'dueMs' | 'id' | 'isShadowed'>): void {
+    const timer = this.#newTimers.pop() as TimerRecord;
+    this.pending = [...this.pending.filter((other) => other !== timer), { ...timer, ...fixed }];
+    this.pending.sort((a, b) => a.dueMs - b.dueMs);
+  }
+
+  /** Removes a timer that fires. */
+  takeFired(timer: TimerRecord): void {
+    this.pending = this.pending.filter((other) => other !== timer);
+    // Match XState's behavior: once a timer fires, other timers with the same id can no longer be cancelled.
+    this.#shadow(timer);
+  }
+
+  /** Removes a sender's timers with this id, or all of them. `from` is the key of a child, or undefined for the root. */
+  cancel(from: string | undefined, id: string | undefined): void {
+    this.pending = this.pending.filter(
+      (timer) => timer.from !== from || timer.isShadowed || (id !== undefined && timer.id !== id),
+    );
+  }
+
+  /** Returns the events of a sender's timers by their keys, except those that consist of a type. */
+  findEvents(sender: Actor): DelayedEvents | undefined {
+    return this.#events?.get(sender);
+  }
+
+  addEvents(sender: Actor, events: DelayedEvents): void {
+    this.#events ??= new Map();
+    this.#events.set(sender, Object.assign(this.findEvents(sender) ?? {}, events));
+  }
+
+  /** Marks the pending timers that have the same sender and id as this one. */
+  #shadow({ id, from }: TimerRecord): void {
+    if (id === undefined) return;
+    for (let position = 0; position < this.pending.length; position += 1) {
+      const timer = this.pending[position]!;
+      if (timer.from !== from || timer.id !== id || timer.isShadowed) continue;
+      const mutableTimer = this.#newTimers.includes(timer) ? timer : { ...timer };
+      this.pending[position] = Object.assign(mutableTimer, { isShadowed: true } as const);
+    }
+  }
+
+  /**
+   * Makes the step's timers count from the current time, because the machine may have computed a delay from
+   * `Date.now()`. All of them shift by the same amount, so their order depends only on their delays.
+   * @returns the time from which the delays count, in Unix milliseconds
+   */
+  rebase(): number {
+    const elapsedMs = (this.#context.wallMs?.() ?? 0) - this.#delaysFromMs;
+    if (elapsedMs <= 0) return this.#delaysFromMs;
+    this.#delaysFromMs += elapsedMs;
+    for (const timer of this.#newTimers) timer.dueMs += elapsedMs;
+    if (this.#newTimers.length > 0) this.pending.sort((a, b) => a.dueMs - b.dueMs);
+    return this.#delaysFromMs;
+  }
+}
+
+/** Reports whether an event consists of its type. */
+function hasOnlyType(event: AnyEventObject): boolean {
+  return typeof event?.type === 'string' && event.constructor === Object && Object.keys(event).length === 1;
+}
