@@ -1,4 +1,5 @@
 import type { IncomingMessage } from 'node:http';
+import { LRUCache } from 'lru-cache';
 import type { ActorCalls } from '../actors/executor/calls.ts';
 import type { Executor } from '../actors/executor/executor.ts';
 import type { CallResult } from '../actors/executor/protocol.ts';
@@ -50,14 +51,13 @@ export async function callExecutor<Method extends keyof ServerCalls>(
 /** Creates the functions that run the `authorize` hook inside the executor. `createRemoteHook` calls them. */
 function createHookCalls(types: ActorTypes) {
   const hook = createHook(types.authorize as Authorize, types.codec);
-  const requests = new Map<number, IncomingMessage>();
+  const requests = new LRUCache<number, IncomingMessage>({ max: MAX_REQUESTS });
   const waiting = new Map<number, (snapshot: string | null | undefined) => Promise<HookProgress>>();
   let lastId = 0;
   const getRequest = ({ id, remoteAddress, ...fields }: RequestCopy, { headers }: HookCall) => {
     const request =
       requests.get(id) ?? ({ ...fields, headers, socket: { remoteAddress } } as IncomingMessage);
     requests.set(id, request);
-    if (requests.size > MAX_REQUESTS) requests.delete(requests.keys().next().value!);
     return request;
   };
   return {
