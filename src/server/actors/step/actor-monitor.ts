@@ -16,8 +16,7 @@ import type { ActorOperation, ClientOutcome } from '../../wire/operations.ts';
 import { type Invocation, parseValue, splitName } from '../model/record.ts';
 import { describeError } from '../model/values.ts';
 import { type Cause, isInspection } from './cause.ts';
-import type { LiveResult } from './result.ts';
-import { writesOf } from './result.ts';
+import { type LiveResult, writesOf } from './result.ts';
 
 /** A single observation of actor activity, used to update the metrics. */
 export type Measurement =

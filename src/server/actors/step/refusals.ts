@@ -8,8 +8,7 @@ import { type ActorType, listEventTypes } from '../model/actor-types.ts';
 import { listInvocations, parseView, splitName } from '../model/record.ts';
 import { REJECTED, RESOLVED } from '../model/xstate.ts';
 import { type Cause, eventTextOf, hasType } from './cause.ts';
-import type { MachineRun } from './result.ts';
-import { refuse, type StepResult, UNCHANGED } from './result.ts';
+import { type MachineRun, refuse, type StepResult, UNCHANGED } from './result.ts';
 
 /** This file writes the texts of refused requests and failed steps. */
 

@@ -30,8 +30,15 @@ import { type Cause, type Edit, inputTextOf, type UserCodeFault } from './cause.
 import { LiveActor } from './live-actor.ts';
 import { buildRefusal, formatName, MAX_REASON_LENGTH, refuseUnknownType } from './refusals.ts';
 import { restore } from './restore.ts';
-import type { LiveResult, MachineRun } from './result.ts';
-import { HELD, refuse, type StepResult, UNCHANGED, type UserCodeFailure } from './result.ts';
+import {
+  HELD,
+  type LiveResult,
+  type MachineRun,
+  refuse,
+  type StepResult,
+  UNCHANGED,
+  type UserCodeFailure,
+} from './result.ts';
 import { runMachine } from './run-machine.ts';
 import { isCurrent, show } from './show.ts';
 import type { StepContext } from './step-context.ts';
