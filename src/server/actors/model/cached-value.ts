@@ -1,6 +1,6 @@
 import { isObject } from '../../../core/util/containers.ts';
 import { PLAIN } from './tagged-json.ts';
-import type { Fields, FieldsForm } from './value-forms.ts';
+import { type Fields, type FieldsForm, isJsonPrimitive } from './value-forms.ts';
 
 /**
  * A cached value is an immutable tree that mirrors a stored value, and has the text of each of its parts. User code
@@ -50,6 +50,8 @@ export class CachedValue {
   readonly classes: ClassRange | undefined;
   /** The number of cached values and primitives in this tree. */
   readonly count: number;
+  /** False if JSON keeps the value exactly. */
+  readonly needsTags: boolean;
   #text: string | undefined;
 
   /** @param text is undefined if the value is plain JSON without tags */
@@ -60,7 +62,13 @@ export class CachedValue {
     this.classes = classes;
     this.#text = text;
     let count = 1;
-    for (const part of parts) count += isCached(part) ? part.count : 1;
+    let needsTags =
+      shape.type === 'fields' ? shape.owner !== PLAIN : shape.type !== 'Array' && shape.type !== 'string';
+    for (const part of parts) {
+      count += isCached(part) ? part.count : 1;
+      needsTags ||= isCached(part) ? part.needsTags : !isJsonPrimitive(part);
+    }
+    this.needsTags = needsTags;
     this.count = count;
   }
 
@@ -102,9 +110,3 @@ export function cacheJson(json: unknown, depth: number, text?: string): unknown 
     text,
   );
 }
-
-/** The items that a reader has put into its copies of long lists. They show where an item was before it moved. */
-export type CopiedItems = Map<CachedValue, readonly unknown[]>;
-
-/** What the encoder knows of the previous version of a value. */
-export type Previous = { readonly value: CachedValue | undefined; readonly items: CopiedItems };

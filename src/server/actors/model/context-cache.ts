@@ -1,6 +1,7 @@
 import { LRUCache } from 'lru-cache';
 import type { JsonText } from '../../../../machines/json-text.ts';
-import type { CachedValue, CopiedItems, Previous } from './cached-value.ts';
+import type { CachedValue } from './cached-value.ts';
+import { Copies, type Previous } from './copies.ts';
 
 /**
  * Caches the contexts of large actors that take many steps, so that a step encodes only what it has changed. A context
@@ -35,7 +36,7 @@ export class ContextCache {
   readonly #name: string;
   readonly #policy: CachePolicy;
   #entry: Entry | undefined;
-  #items: CopiedItems | undefined;
+  #copies: Copies | undefined;
 
   constructor(name: string, policy: CachePolicy = POLICY) {
     this.#name = name;
@@ -52,8 +53,8 @@ export class ContextCache {
   /** Undefined if the context is not to be cached. */
   get previous(): Previous | undefined {
     if (this.#entry?.waitSteps !== 0) return undefined;
-    this.#items ??= new Map();
-    return { value: this.#entry.cached?.context, items: this.#items };
+    this.#copies ??= new Copies();
+    return { value: this.#entry.cached?.context, copies: this.#copies };
   }
 
   /**

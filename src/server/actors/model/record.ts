@@ -82,7 +82,7 @@ export function decodeView(
   cache?: ContextCache,
 ): RootData {
   const cached = cache?.find(view);
-  const items = cached && cache?.previous?.items;
+  const copies = cached && cache?.previous?.copies;
   const text = cached?.frame ?? view;
   const parts = splitView(text);
   if (parts === null) {
@@ -92,7 +92,7 @@ export function decodeView(
     return {
       value,
       status,
-      context: cached ? codec.createReader().copy(cached.context, items) : context,
+      context: cached ? codec.createReader().copy(cached.context, copies) : context,
       output: status === 'error' ? undefined : (output ?? undefined),
       $events,
     };
@@ -100,7 +100,7 @@ export function decodeView(
   const [head, contextText, outputText] = parts;
   const { value, status } = fromJson(`${head}}`) as Pick<ActorView, 'value' | 'status'>;
   const reader = codec.createReader(refs);
-  const context = cached ? reader.copy(cached.context, items) : reader.read(contextText);
+  const context = cached ? reader.copy(cached.context, copies) : reader.read(contextText);
   const output = status === 'error' || outputText === 'null' ? undefined : reader.read(outputText);
   const $events = events === undefined ? undefined : (reader.read(events) as DelayedEvents);
   return { value, status, context, output, $events };

@@ -144,6 +144,14 @@ function refuseField(container: string, name: string | undefined): Form | undefi
   return name === undefined ? name : refuse(`this ${container} has the field "${name}"; keep that beside it`);
 }
 
+/**
+ * Reports whether an object only looks plain, as a rejection or a ref does. A ref to another actor has the prototype of
+ * a plain object, but a symbol as a key.
+ */
+export function needsForm(value: object): boolean {
+  return Object.getOwnPropertySymbols(value).length > 0 || isRejection(value);
+}
+
 export function hasSymbolData(value: object): boolean {
   return Object.getOwnPropertySymbols(value).some((key) => key !== INSPECT_SYMBOL);
 }

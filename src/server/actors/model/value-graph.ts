@@ -1,14 +1,28 @@
 import { isObject } from '../../../core/util/containers.ts';
-import { type CachedValue, type CopiedItems, isCached, type Previous } from './cached-value.ts';
-import { isRejection } from './error-fields.ts';
+import { type CachedValue, isCached } from './cached-value.ts';
+import type { Copies, Previous } from './copies.ts';
 import { isTagged, PLAIN } from './tagged-json.ts';
-import { type Fields, type Form, isDense, isJsonPrimitive, isShownAsStored } from './value-forms.ts';
+import {
+  type Fields,
+  type Form,
+  isDense,
+  isJsonPrimitive,
+  isShownAsStored,
+  needsForm,
+} from './value-forms.ts';
 
 /** Thrown when a value cannot be stored. The message identifies the value and gives the reason. */
 export class Unstorable extends Error {}
 
 /** Thrown as soon as the encoding of a value is known to exceed its limit. */
 export class TooLong extends Unstorable {}
+
+/** What a changed container has in common with its `old` version. */
+export type Kept = {
+  readonly old: CachedValue;
+  /** The cached values of its unchanged parts, by their new positions. */
+  readonly parts: readonly unknown[];
+};
 
 export type GraphOptions = {
   formOf(value: object): Form;
@@ -50,9 +64,10 @@ export class ValueGraph {
   #length = 0;
   /** The objects that equal a cached value. */
   readonly #unchanged: object[] = [];
-  /** For each changed container, the cached values of its unchanged parts, by their positions. */
-  #kept: Map<object, readonly unknown[]> | undefined;
-  #copiedItems: CopiedItems | undefined;
+  /** The objects that `Copies` has found unchanged. They are not in `#holders`, unless they occur again. */
+  readonly #claimed: object[] = [];
+  #kept: Map<object, Kept> | undefined;
+  #copies: Copies | undefined;
   #shared: ReadonlySet<object> | undefined;
 
   constructor(options: GraphOptions) {
@@ -65,18 +80,20 @@ export class ValueGraph {
    * @throws TooLong
    */
   add(value: unknown, previous?: Previous, shared?: ReadonlySet<object>): boolean {
-    this.#copiedItems = previous?.items;
+    this.#copies = previous?.copies;
     this.#shared = shared;
     return this.#visit(value, null, 0, previous?.value);
   }
 
-  /** Whether an object that was taken for unchanged has occurred again. The values then need a new graph. */
-  get hasNewSharing(): boolean {
-    return this.repeated.size > 0 && this.#unchanged.some((object) => this.repeated.has(object));
+  /** Returns all shared objects if one of them was taken for unchanged. The values then need a new graph. */
+  findNewSharing(): ReadonlySet<object> | undefined {
+    if (this.#claimed.length === 0 && this.repeated.size === 0) return undefined;
+    const claimed = this.#claimed.filter((object) => this.#holders.has(object));
+    const isNew = claimed.length > 0 || this.#unchanged.some((object) => this.repeated.has(object));
+    return isNew ? new Set([...claimed, ...this.repeated]) : undefined;
   }
 
-  /** Returns the cached values of the unchanged parts of a container, by their positions in `CachedValue.parts`. */
-  findKept(container: object): readonly unknown[] | undefined {
+  findKept(container: object): Kept | undefined {
     return this.#kept?.get(container);
   }
 
@@ -120,7 +137,7 @@ export class ValueGraph {
     this.#holders.set(value, holder);
     if (depth > SAFE_DEPTH) this.needsCheck = true;
     const prototype = Object.getPrototypeOf(value);
-    if (this.#copiedItems !== undefined && (prototype === Object.prototype || prototype === Array.prototype))
+    if (this.#copies !== undefined && (prototype === Object.prototype || prototype === Array.prototype))
       this.isCacheable &&= typeof (value as Fields).toJSON !== 'function';
     if (isCached(old) && !this.#shared?.has(value)) {
       const isUnchanged = this.#compare(value, prototype, depth, old);
@@ -188,8 +205,8 @@ export class ValueGraph {
   ): boolean {
     const { shape, parts } = old;
     const count = (names ?? (source as unknown[])).length;
-    const oldKeys: readonly unknown[] | undefined =
-      shape.type === 'fields' ? shape.names : this.#copiedItems?.get(old);
+    const copied = shape.type === 'fields' ? undefined : this.#copies!.lists.get(old);
+    const oldKeys = shape.type === 'fields' ? shape.names : copied?.items;
     /** Undefined while all parts are those of `old`, in their order. */
     let kept: unknown[] | undefined;
     for (let at = 0, next = 0, searches = 0; at < count; at += 1) {
@@ -203,7 +220,12 @@ export class ValueGraph {
         if (from === -1 && name === undefined) from = next;
       }
       const oldPart = from >= 0 && from < parts.length ? parts[from] : MISSING;
-      const isUnchanged = this.#visit(part, container, depth + 1, oldPart);
+      const isClaimed =
+        copied !== undefined &&
+        isCached(oldPart) &&
+        this.#copies!.claim(part, oldPart, copied.starts[from]!, this.#claimed);
+      if (isClaimed && oldPart.needsTags) this.needsTags = true;
+      const isUnchanged = isClaimed || this.#visit(part, container, depth + 1, oldPart);
       if (kept === undefined && !(isUnchanged && from === at)) kept = parts.slice(0, at);
       kept?.push(isUnchanged ? oldPart : undefined);
       if (from !== -1) next = from + 1;
@@ -213,7 +235,7 @@ export class ValueGraph {
     if (kept.some(isCached)) {
       this.#markTagged(container);
       this.#kept ??= new Map();
-      this.#kept.set(container, kept);
+      this.#kept.set(container, { old, parts: kept });
     }
     return false;
   }
@@ -266,14 +288,6 @@ export class ValueGraph {
     )
       this.#tagged.set(ancestor, null);
   }
-}
-
-/**
- * Reports whether an object only looks plain, as a rejection or a ref does. A ref to another actor has the prototype of
- * a plain object, but a symbol as a key.
- */
-function needsForm(value: object): boolean {
-  return Object.getOwnPropertySymbols(value).length > 0 || isRejection(value);
 }
 
 /** Lists the keys and the values of a map in turn. */

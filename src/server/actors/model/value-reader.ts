@@ -1,5 +1,6 @@
 import { define, isObject } from '../../../core/util/containers.ts';
-import { type CachedValue, type CopiedItems, isCached } from './cached-value.ts';
+import { type CachedValue, isCached, type Shape } from './cached-value.ts';
+import type { Copies } from './copies.ts';
 import { createRows } from './rows.ts';
 import {
   HEADER_FIELD,
@@ -66,40 +67,53 @@ export class ValueReader {
 
   /**
    * Returns what `read` would for the text of a cached value, without parsing it.
-   * @param copied gets the items of each long list
+   * @param copies notes the new objects
    */
-  copy(cached: CachedValue, copied?: CopiedItems): unknown {
+  copy(cached: CachedValue, copies?: Copies): unknown {
     const { shape, parts } = cached;
-    switch (shape.type) {
-      case 'Date':
-        return new Date(parts[0] as number);
-      case 'string':
-        return parts[0];
-      case 'text':
-      case 'opaque':
-        return this.read(cached.text);
-      case 'fields': {
-        const { owner, names, isAssignable } = shape;
-        if (typeof owner === 'string') this.#latestClass = owner;
-        const object = this.#createObject(owner);
-        for (let position = 0; position < names.length; position += 1) {
-          const [name, part] = [names[position]!, parts[position]];
-          const value = isCached(part) ? this.copy(part, copied) : part;
-          if (isAssignable || !(name in object)) object[name] = value;
-          else define(object, name, value);
-        }
-        return object;
-      }
-      default: {
-        const items = parts.map((part) => (isCached(part) ? this.copy(part, copied) : part));
-        if (items.length >= MIN_TRACKED_ITEMS) copied?.set(cached, items.slice());
-        if (shape.type !== 'Map') return shape.type === 'Set' ? new Set(items) : items;
-        const map = new Map();
-        for (let position = 0; position < items.length; position += 2)
-          map.set(items[position], items[position + 1]);
-        return map;
-      }
+    let object: object;
+    if (shape.type === 'Date') object = new Date(parts[0] as number);
+    else if (shape.type === 'fields') object = this.#copyFields(shape, parts, copies);
+    else if (shape.type === 'string') return parts[0];
+    else if (shape.type === 'text' || shape.type === 'opaque') return this.read(cached.text);
+    else object = this.#copyList(cached, copies);
+    copies?.objects.push(object);
+    return object;
+  }
+
+  #copyFields(
+    shape: Extract<Shape, { type: 'fields' }>,
+    parts: readonly unknown[],
+    copies: Copies | undefined,
+  ): object {
+    const { owner, names, isAssignable } = shape;
+    if (typeof owner === 'string') this.#latestClass = owner;
+    const object = this.#createObject(owner);
+    for (let position = 0; position < names.length; position += 1) {
+      const name = names[position]!;
+      const part = parts[position];
+      const value = isCached(part) ? this.copy(part, copies) : part;
+      if (isAssignable || !(name in object)) object[name] = value;
+      else define(object, name, value);
     }
+    return object;
+  }
+
+  #copyList(cached: CachedValue, copies: Copies | undefined): object {
+    const { shape, parts } = cached;
+    const items = parts.slice();
+    const starts: number[] | undefined = copies && parts.length >= MIN_TRACKED_ITEMS ? [] : undefined;
+    for (let position = 0; position < parts.length; position += 1) {
+      const part = parts[position];
+      starts?.push(copies!.objects.length);
+      if (isCached(part)) items[position] = this.copy(part, copies);
+    }
+    if (starts !== undefined) copies!.lists.set(cached, { items: items.slice(), starts });
+    if (shape.type !== 'Map') return shape.type === 'Set' ? new Set(items) : items;
+    const map = new Map();
+    for (let position = 0; position < items.length; position += 2)
+      map.set(items[position], items[position + 1]);
+    return map;
   }
 
   /** Converts parsed JSON, in place where possible. A container gets its label before its parts, which may refer to it. */

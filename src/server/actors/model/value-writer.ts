@@ -35,7 +35,7 @@ import {
   mergeMembers,
   type ObjectMember,
 } from './value-forms.ts';
-import { plainFormOf, Unstorable, type ValueGraph } from './value-graph.ts';
+import { type Kept, plainFormOf, Unstorable, type ValueGraph } from './value-graph.ts';
 
 /** This file writes values as tagged JSON (see `tagged-json.ts`). */
 
@@ -159,12 +159,15 @@ export class ValueWriter {
   }
 
   #reuse(kept: CachedValue): void {
-    const { text, classes } = kept;
+    this.#addCachedText(kept.text, kept.typesLength);
+    this.#parts?.push(kept);
+    if (kept.classes !== undefined) this.#noteClass(kept.classes[1]);
+  }
+
+  #addCachedText(text: string, typesLength: number): void {
     this.#text += text;
     this.reusedLength += text.length;
-    this.#parts?.push(kept);
-    if (classes !== undefined) this.#noteClass(classes[1]);
-    if (this.#isShown) this.#addTypesLength(kept.typesLength);
+    if (this.#isShown) this.#addTypesLength(typesLength);
     this.#checkLength();
   }
 
@@ -276,8 +279,8 @@ export class ValueWriter {
     this.#countedLength = this.#length;
   }
 
-  /** @param kept the cached values of its unchanged parts, by their positions */
-  #writeForm(form: Form, kept?: readonly unknown[]): void {
+  #writeForm(form: Form, common?: Kept): void {
+    const kept = common?.parts;
     switch (form.type) {
       case 'fields': {
         const { fields, names } = form;
@@ -288,8 +291,11 @@ export class ValueWriter {
         break;
       }
       case 'list':
-        this.#writeList(form.kind, form.items.length, (position) =>
-          this.#writeAt(position, form.items[position], undefined, kept?.[position]),
+        this.#writeList(
+          form.kind,
+          form.items.length,
+          (position) => this.#writeAt(position, form.items[position], undefined, kept?.[position]),
+          common,
         );
         break;
       case 'map':
@@ -371,17 +377,39 @@ export class ValueWriter {
     });
   }
 
-  #writeList(kind: 'Map' | 'Set' | undefined, length: number, writeItem: (position: number) => void): void {
+  #writeList(
+    kind: 'Map' | 'Set' | undefined,
+    length: number,
+    writeItem: (position: number) => void,
+    common?: Kept,
+  ): void {
     this.#text += '[';
     if (kind !== undefined) {
       this.#countType();
       this.#text += this.#mark(`"${TAG[kind]}"${length === 0 ? '' : ','}`);
     }
-    for (let position = 0; position < length; position += 1) {
+    const first = kind === undefined && common !== undefined ? this.#reuseFirstItems(common) : 0;
+    for (let position = first; position < length; position += 1) {
       if (position > 0) this.#text += ',';
       writeItem(position);
     }
     this.#text += ']';
+  }
+
+  /** An array usually keeps its first items, whose text is one piece of its old text. Returns their number. */
+  #reuseFirstItems({ old, parts }: Kept): number {
+    let [count, end, typesLength] = [0, 0, 0];
+    for (const part of parts) {
+      if (!isCached(part) || part !== old.parts[count] || part.classes !== undefined) break;
+      count += 1;
+      end += 1 + part.text.length;
+      typesLength += part.typesLength;
+    }
+    // A short slice would keep the long text alive.
+    if (count === 0 || 2 * end < old.text.length) return 0;
+    this.#addCachedText(old.text.slice(1, end), typesLength);
+    for (let position = 0; position < count; position += 1) this.#parts?.push(parts[position]);
+    return count;
   }
 
   #writeMembers(form: FieldsForm, allMembers: readonly ObjectMember[], kept?: readonly unknown[]): void {

@@ -4,7 +4,8 @@ import { decodeBytes, isBinary } from '../../../client/wire/bytes.ts';
 import { bodyOf, plainText, revive } from '../../../client/wire/rich-json.ts';
 import { define, isObject, replaceObjects } from '../../../core/util/containers.ts';
 import { UsageError } from '../../../core/util/usage.ts';
-import type { CachedValue, Previous } from './cached-value.ts';
+import type { CachedValue } from './cached-value.ts';
+import type { Previous } from './copies.ts';
 import {
   hideCredentials,
   isError,
@@ -306,17 +307,11 @@ export class Codec {
     const graph = new ValueGraph({ formOf: (value) => this.formOf(value, refs), pathOf, maxLength });
     const isUnchanged = graph.add(values[0], previous, shared);
     for (let at = 1; at < values.length; at += 1) graph.add(values[at]);
-    if (graph.isCacheable && !graph.hasNewSharing) return { graph, previous, isUnchanged };
+    const nowShared = graph.findNewSharing();
+    if (graph.isCacheable && nowShared === undefined) return { graph, previous, isUnchanged };
     // Getters can share other objects at each traversal, so a third one compares nothing.
     const comparesAgain = graph.isCacheable && shared === undefined;
-    return this.#traverse(
-      values,
-      refs,
-      pathOf,
-      maxLength,
-      comparesAgain ? previous : undefined,
-      graph.repeated,
-    );
+    return this.#traverse(values, refs, pathOf, maxLength, comparesAgain ? previous : undefined, nowShared);
   }
 
   /** Returns the outermost level of an object as it is stored. */

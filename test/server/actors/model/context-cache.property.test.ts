@@ -16,8 +16,8 @@ import {
 } from '../../support/random-values.ts';
 import { encodeWholeView } from './oracle/encode-view.ts';
 
-/** `MORE=50` makes this 100,000 steps. */
-const RUNS = 100 * MORE;
+/** `MORE=100` makes this 100,000 steps. */
+const RUNS = 50 * MORE;
 const STEPS = 20;
 
 type Fields = { [name: string]: unknown };
@@ -50,7 +50,7 @@ function createDraw(seed: number): Draw {
   };
 }
 
-/** Makes and changes values. Variety 0 has only JSON, 1 adds dates, collections and instances, and 2 all the rest. */
+/** Makes and changes values. Variety 0 has JSON, 1 adds dates, collections and instances, and 2 all the rest. */
 class Editor {
   readonly #draw: Draw;
   readonly #variety: number;
@@ -86,7 +86,7 @@ class Editor {
   change(context: object): void {
     const objects = listObjects(context);
     const target = this.#draw(6) === 0 ? context : this.#pick(objects);
-    const isShared = this.#variety > 1 && this.#draw(5) === 0;
+    const isShared = this.#draw(this.#variety > 1 ? 5 : 40) === 0;
     const value = isShared ? this.#pick(objects) : this.create(2);
     if (target instanceof Date) target.setTime(this.#pick([0, 1, 2, Number.NaN]));
     else if (target instanceof URL) target.hash += 'a';
@@ -177,7 +177,11 @@ it('steps with changes in place store the text of the oracle, and read what that
     fc.property(fc.noBias(fc.nat()), fc.nat(2), (seed, variety) => {
       const draw = createDraw(seed);
       const editor = new Editor(draw, variety);
-      const first = { value: 'a', status: 'active', context: { a: editor.create(3), b: [editor.create(3)] } };
+      const first = {
+        value: 'a',
+        status: 'active',
+        context: { a: editor.create(3), b: Array.from({ length: 9 }, () => editor.create(2)) },
+      };
       let stored = attempt(() => encodeView(codec, first, undefined, String, createRefs()));
       if (typeof stored === 'string') return;
       for (let count = 0; count < STEPS; count += 1) {
