@@ -910,6 +910,22 @@ export const MUTANTS: readonly Mutant[] = [
     test: 'test/server/actors/model/tagged-json.property.test.ts',
     title: 'any graph of values',
   },
+  {
+    name: 'a cached context is read for another view',
+    file: 'src/server/actors/model/context-cache.ts',
+    search: 'cached?.view === view ? cached : undefined',
+    replace: 'cached',
+    test: 'test/server/actors/model/context-cache.property.test.ts',
+    title: 'changes in place',
+  },
+  {
+    name: 'an unchanged item that a step shares is stored twice',
+    file: 'src/server/actors/model/copies.ts',
+    search: 'claimed.push(this.objects[at]!);',
+    replace: 'void claimed;',
+    test: 'test/server/actors/model/context-cache.property.test.ts',
+    title: 'changes in place',
+  },
   // A read on PostgreSQL needs a lease.
   {
     name: 'worker reads without a lease',

@@ -76,7 +76,17 @@ it.each<[string, (items: object[]) => unknown, number]>([
 
 it('the cache drops a context that a step has rewritten', () => {
   const { take } = startActor('list/rewritten', createLines(100));
-  expect(take((items) => items.splice(0, 100, ...createLines(200).slice(100).map((line) => ({ line }))))).toBeUndefined();
+  expect(
+    take((items) =>
+      items.splice(
+        0,
+        100,
+        ...createLines(200)
+          .slice(100)
+          .map((line) => ({ line })),
+      ),
+    ),
+  ).toBeUndefined();
 });
 
 it('the cache is bounded', () => {
