@@ -64,6 +64,7 @@ export class ContextCache {
   update(view: JsonText, isActive: boolean, cached: CachedView | undefined, reusedLength: number): void {
     const { minLength, firstWaitSteps, laterWaitSteps } = this.#policy;
     const before = this.#entry;
+    this.release();
     if (!isActive || view.length < minLength) {
       if (before !== undefined) entries.delete(this.#name);
       return;
@@ -71,16 +72,18 @@ export class ContextCache {
     const textSize = BYTES_PER_CHARACTER * view.length;
     const size = Math.max(textSize, BYTES_PER_PART * (cached?.context.count ?? 0));
     const hasPaid = before?.cached === undefined || 2 * reusedLength >= view.length;
-    if (cached !== undefined && size <= MAX_BYTES && (hasPaid || laterWaitSteps === 0))
+    if (cached !== undefined && size <= MAX_BYTES && (hasPaid || laterWaitSteps === 0)) {
       entries.set(this.#name, { cached, waitSteps: 0 }, { size });
-    else {
-      const waitSteps =
-        before === undefined
-          ? firstWaitSteps
-          : before.waitSteps === 0
-            ? laterWaitSteps
-            : before.waitSteps - 1;
-      entries.set(this.#name, { cached: undefined, waitSteps }, { size: textSize });
+      return;
     }
+    let waitSteps = firstWaitSteps;
+    if (before !== undefined) waitSteps = before.waitSteps === 0 ? laterWaitSteps : before.waitSteps - 1;
+    entries.set(this.#name, { cached: undefined, waitSteps }, { size: textSize });
+  }
+
+  /** Frees the tree, because an invocation can keep an in-memory actor for days. */
+  release(): void {
+    this.#entry = undefined;
+    this.#copies = undefined;
   }
 }

@@ -171,6 +171,7 @@ class Loader implements StoredChildren {
     this.details = {};
     this.index = ChildIndex.of(this.details);
     this.#view = null;
+    this.#live.contextCache.release();
   }
 
   #registerChildren(): void {
