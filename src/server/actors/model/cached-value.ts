@@ -1,3 +1,4 @@
+import { fromJson } from '../../../../machines/parse-json.ts';
 import { isObject } from '../../../core/util/containers.ts';
 import { PLAIN } from './tagged-json.ts';
 import { type Fields, type FieldsForm, isJsonPrimitive } from './value-forms.ts';
@@ -36,7 +37,7 @@ export const SHAPES = {
   Array: { type: 'Array' },
   Set: { type: 'Set' },
   Map: { type: 'Map' },
-  Date: { type: 'Date' },
+  date: { type: 'Date' },
   string: { type: 'string' },
   opaque: { type: 'opaque' },
 } as const;
@@ -80,7 +81,7 @@ export class CachedValue {
 
   toJSON(): unknown {
     const { shape, parts } = this;
-    if (shape.type === 'opaque') return JSON.parse(this.text);
+    if (shape.type === 'opaque') return fromJson(this.text);
     if (shape.type === 'fields') return Object.fromEntries(shape.names.map((name, at) => [name, parts[at]]));
     return shape.type === 'string' ? parts[0] : parts;
   }
@@ -96,7 +97,7 @@ export function fieldsShapeOf(owner: FieldsForm['owner'], names: readonly string
   return { type: 'fields', owner, names, isAssignable };
 }
 
-/** Converts a result of `JSON.parse` that has no tags to a part. */
+/** Converts parsed JSON that has no tags to a part. */
 export function cacheJson(json: unknown, depth: number, text?: string): unknown {
   if (typeof json === 'string' && json.length >= MIN_CACHED_STRING)
     return new CachedValue(SHAPES.string, [json], text);

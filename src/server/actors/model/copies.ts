@@ -1,7 +1,7 @@
 import { isObject } from '../../../core/util/containers.ts';
 import { type CachedValue, isCached } from './cached-value.ts';
 import { PLAIN } from './tagged-json.ts';
-import { type Fields, isDense, needsForm } from './value-forms.ts';
+import { type Fields, isDateAt, isDense, needsForm } from './value-forms.ts';
 
 /** What the encoder knows of the previous version of a value. */
 export type Previous = { readonly value: CachedValue | undefined; readonly copies: Copies };
@@ -37,11 +37,8 @@ export class Copies {
 
   #isIntact(value: unknown, { shape, parts }: CachedValue): boolean {
     if (!isObject(value)) return shape.type === 'string' && value === parts[0];
+    if (shape.type === 'Date') return this.objects[this.#next++] === value && isDateAt(value, parts[0]);
     const prototype = Object.getPrototypeOf(value);
-    if (shape.type === 'Date') {
-      if (prototype !== Date.prototype || this.objects[this.#next++] !== value) return false;
-      return (value as Date).getTime() === parts[0] && Object.keys(value).length === 0;
-    }
     if (shape.type === 'fields') {
       if (shape.owner !== PLAIN || prototype !== Object.prototype) return false;
       const { names } = shape;

@@ -152,6 +152,12 @@ export function needsForm(value: object): boolean {
   return Object.getOwnPropertySymbols(value).length > 0 || isRejection(value);
 }
 
+/** Reports whether an object is a date with this time, and has no fields. */
+export function isDateAt(value: object, time: unknown): boolean {
+  if (Object.getPrototypeOf(value) !== Date.prototype) return false;
+  return (value as Date).getTime() === time && Object.keys(value).length === 0;
+}
+
 export function hasSymbolData(value: object): boolean {
   return Object.getOwnPropertySymbols(value).some((key) => key !== INSPECT_SYMBOL);
 }

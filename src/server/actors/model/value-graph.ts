@@ -5,6 +5,7 @@ import { isTagged, PLAIN } from './tagged-json.ts';
 import {
   type Fields,
   type Form,
+  isDateAt,
   isDense,
   isJsonPrimitive,
   isShownAsStored,
@@ -155,13 +156,8 @@ export class ValueGraph {
   /** Visits an object, and returns whether it equals the cached value. Undefined if it is yet to be visited. */
   #compare(value: object, prototype: unknown, depth: number, old: CachedValue): boolean | undefined {
     const { shape } = old;
-    if (prototype === Date.prototype) {
-      if (
-        shape.type !== 'Date' ||
-        old.parts[0] !== (value as Date).getTime() ||
-        Object.keys(value).length > 0
-      )
-        return undefined;
+    if (shape.type === 'Date') {
+      if (!isDateAt(value, old.parts[0])) return undefined;
       this.needsTags = true;
       return true;
     }

@@ -1,4 +1,5 @@
 import { TYPES_MARK, withoutTypes } from '../../../../machines/json-text.ts';
+import { fromJson } from '../../../../machines/parse-json.ts';
 import { isBinaryKind } from '../../../client/wire/bytes.ts';
 import { Repeats } from '../../../client/wire/rich-json.ts';
 import { isObject } from '../../../core/util/containers.ts';
@@ -19,6 +20,7 @@ import {
   isTagged,
   mark,
   PLAIN,
+  parseDate,
   SAME_CLASS,
   SAME_CLASS_START,
   TAG,
@@ -190,13 +192,13 @@ export class ValueWriter {
     this.#parts = outerParts;
     this.#offset -= before.length;
     this.#text = before + text;
-    if (form === null) return cacheJson(JSON.parse(text), this.#path.length, text);
+    if (form === null) return cacheJson(fromJson(text), this.#path.length, text);
     if (typeof value === 'string') {
-      const string = JSON.parse(withoutTypes(text));
+      const string = fromJson(withoutTypes(text)) as string;
       return string.length < MIN_CACHED_STRING ? string : new CachedValue(SHAPES.string, [string], text);
     }
     if (form === undefined && (typeof value !== 'bigint' || !('toJSON' in BigInt.prototype))) return value;
-    if (form?.type === 'text') parts.push(shape === SHAPES.Date ? Date.parse(form.text) : form.text);
+    if (form?.type === 'text') parts.push(shape === SHAPES.date ? parseDate(form.text).getTime() : form.text);
     // This makes V8 flatten a short text, which later views then copy as one piece.
     if (text.length < 1000) text.charCodeAt(0);
     const classes: ClassRange | undefined =
@@ -217,7 +219,7 @@ export class ValueWriter {
       return SHAPES.opaque;
     if (form.type === 'fields') return fieldsShapeOf(form.owner, form.names);
     if (form.type === 'list') return SHAPES[form.kind ?? 'Array'];
-    if (form.type === 'text') return form.kind === 'Date' ? SHAPES.Date : { type: 'text', kind: form.kind };
+    if (form.type === 'text') return form.kind === 'Date' ? SHAPES.date : { type: 'text', kind: form.kind };
     return form.type === 'map' ? SHAPES.Map : SHAPES.opaque;
   }
 
