@@ -58,6 +58,8 @@ export class StepStreams {
   readonly #due = new Set<string>();
   /** The commits that the latest poll has seen, in the form of the SQL function `changed_actors`. */
   #mark: string | null = null;
+  /** Whether the polls since the latest keep-alive have all succeeded, and have accounted for each commit. */
+  #isUnbroken = true;
   readonly #checkOne = inBatches(this.#check.bind(this));
   #isReading = false;
   #isClosed = false;
@@ -160,7 +162,7 @@ export class StepStreams {
       // Without a lease, this worker could be reading from a stale server. End streams, so clients resume elsewhere.
       if (!this.#worker.mayRead) for (const stream of this.#all()) this.#end(stream);
       if (this.size > 0) {
-        await this.#findChanged().catch(orNothing);
+        await this.#findChanged().catch((error) => this.#noteFailure(error));
         await this.#readDue();
       }
       this.#pollAfter(Math.min(20 * POLL_MS, Math.max(POLL_MS, REST * (monotonicMs() - beganMs))));
@@ -176,6 +178,12 @@ export class StepStreams {
     const names = changed?.flatMap((hash) => this.#byHash.get(hash) ?? []) ?? this.#byName.keys();
     for (const name of names) this.#due.add(name);
     this.#mark = mark;
+    if (changed === null) this.#isUnbroken = false;
+  }
+
+  #noteFailure(error: unknown): void {
+    orNothing(error);
+    this.#isUnbroken = false;
   }
 
   async #readDue(): Promise<void> {
@@ -191,7 +199,7 @@ export class StepStreams {
         );
       }
     } catch (error) {
-      orNothing(error);
+      this.#noteFailure(error);
       // The next poll tries again.
       for (const name of names) this.#due.add(name);
     }
@@ -258,11 +266,12 @@ export class StepStreams {
 
   /**
    * Schedules periodic keep-alive messages on all streams. A stream is closed instead if the database is unavailable,
-   * or if steps that it needs were deleted.
+   * or if steps that it needs were deleted. A long poll gets no messages, so it is checked only if a poll gives a reason.
    */
   #keepAliveAfter(delayMs: number): void {
     const keepAlive = async () => {
-      const all = this.#all();
+      const all = this.#all().filter(({ sink }) => !(sink.needsOnlyStates && this.#isUnbroken));
+      this.#isUnbroken = true;
       for (let start = 0; start < all.length; start += CHUNK) {
         const chunk = all.slice(start, start + CHUNK).map((stream) => ({ ...stream, stream }));
         const checks = await this.#check(chunk).catch(orNothing);

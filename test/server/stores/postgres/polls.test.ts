@@ -2,13 +2,17 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { assign, createMachine } from 'xstate';
 import { Prng } from '../../../../src/core/util/prng.ts';
+import { FORMAT } from '../../../../src/core/wire/format.ts';
 import type { EmbeddedNode } from '../../../../src/server/index.ts';
 import { Database, DatabaseFailure } from '../../../../src/server/stores/postgres/database.ts';
+import { StepStreams } from '../../../../src/server/stores/postgres/streams.ts';
+import type { Worker } from '../../../../src/server/stores/postgres/worker.ts';
+import type { ActorSummary } from '../../../../src/server/wire/actor-changes.ts';
 import { soakOnly } from '../../../support/more.ts';
 import { hasPgBouncer, hasPostgres, newSchema, startPgBouncer } from '../../../support/postgres.ts';
 import { askPlainly } from '../../plain-request.ts';
 import { Watcher } from '../../watcher.ts';
-import { PATIENT, range, worker } from './workers.ts';
+import { connected, PATIENT, range, worker } from './workers.ts';
 
 /** How a worker finds the steps that its streams and long polls wait for. */
 
@@ -24,6 +28,8 @@ const door = createMachine({
 const FLIP = { type: 'FLIP' };
 const SOON = { timeout: 10_000, interval: 10 };
 const IDLE = 200;
+/** The ids of two doors with the same `hashName`. */
+const COLLIDING = ['15vl8', '1mpd6'];
 
 async function ask({ url }: EmbeddedNode, method: string, path: string, body?: unknown) {
   const answer = await askPlainly(url + path, method, JSON.stringify(body), {});
@@ -95,6 +101,27 @@ function disturbCommits(random: Prng): void {
   onTestFinished(() => spy.mockRestore());
 }
 
+/** A long poll for the actor `door/a`, on timers that the test fires. */
+async function startLongPoll() {
+  const { store, storeSchema } = await newSchema();
+  const database = connected(store, storeSchema);
+  await database.prepare();
+  const timers = new Map<string, () => unknown>();
+  const streams = new StepStreams(
+    database,
+    { mayRead: true, sessionId: 'own', read: database.read } as Worker,
+    { set: (name, _ms, run) => void timers.set(name, run), clear() {} },
+    1,
+  );
+  const sink = { change: vi.fn(() => true), progress: () => true, on() {}, end: vi.fn(), destroy() {} };
+  (await streams.prepare('door', 'a', null)).open({ ...sink, needsOnlyStates: true });
+  async function fire(...names: string[]): Promise<void> {
+    for (const name of names) await timers.get(`stream ${name}`)!();
+  }
+  await fire('poll', 'keep-alive');
+  return { database, streams, sink, fire };
+}
+
 const listFlips = ({ events }: Watcher) =>
   events.map(({ data }) => (data as { context: { flips: number } | null }).context?.flips ?? 'deleted');
 
@@ -106,7 +133,7 @@ describe.skipIf(!hasPostgres)('the poll for steps', () => {
       const { nodes, sql, join, awaitShares, watch } = await startCluster();
       const doors = await Promise.all(
         range(12).map(async (n) => {
-          const id = `d${n}`;
+          const id = COLLIDING[n] ?? `d${n}`;
           return {
             id,
             path: `/actors/door/${id}`,
@@ -198,5 +225,73 @@ describe.skipIf(!hasPostgres)('the poll for steps', () => {
     await flipAll();
     expect(await flipAll()).toBe(0);
     expect(searched).toContain('door/d0');
+  });
+
+  it('leaves a long poll out of the keep-alive, but ends it after a restore', async () => {
+    const { database, sink, fire } = await startLongPoll();
+    const calls: string[] = [];
+    interceptRows((name) => calls.push(name));
+    await fire('poll', 'keep-alive');
+    expect([calls, sink.end.mock.calls]).toEqual([['changed_actors'], []]);
+    await database.read('update $schema.store set floor = 9, server = 1');
+    await fire('poll', 'keep-alive');
+    expect(sink.end).toHaveBeenCalledOnce();
+  });
+
+  it('finds an own step that returns to a state which the actor has left on another worker', async () => {
+    const { database, streams, sink, fire } = await startLongPoll();
+    const summary = { value: '"open"', status: 'active' } as ActorSummary;
+    streams.wake('door/a', summary);
+    await fire('poll');
+    await database.read("insert into $schema.steps values (1, 0, 0, 'door/a', '', '{}', '[]')");
+    streams.wake('door/a', summary);
+    await fire('poll');
+    expect(sink.change).toHaveBeenCalledOnce();
+  });
+
+  it('keeps only the latest commits of running workers, and notices those that are gone', async () => {
+    const { store, storeSchema } = await newSchema();
+    const database = connected(store, storeSchema);
+    await database.prepare();
+    for (const name of ['a', 'b'])
+      await database.call('join_cluster', name, name, '', '', '', '[]', 600_000, null, 0, FORMAT, FORMAT);
+    const commit = (session: string, previous: number, latest: number, hash: number) =>
+      database.call(
+        'commit_changes',
+        session,
+        600_000,
+        previous,
+        latest,
+        [],
+        [],
+        ...range(13).map(() => null),
+        [hash],
+      );
+    const poll = async (mark: string | null, most = 1e6) =>
+      (
+        await database.rows<{ mark: string; changed: number[] | null }>('changed_actors', ['', mark, most])
+      )[0]!;
+    const start = await poll(null);
+    await commit('a', 0, 1, 11);
+    const early = await poll(start.mark);
+    await commit('a', 1, 10_001, 12);
+    const late = await poll(early.mark);
+    // This commit is later, but has a lower index.
+    await commit('b', 0, 1, 21);
+    expect([early.changed, late.changed, (await poll(late.mark)).changed]).toEqual([[11], [12], [21]]);
+    expect((await poll(early.mark, 10_000)).changed).toBeNull();
+
+    const sweep = async () => {
+      await database.call('sweep', [], [], [], 0, 9);
+      return database.read('select session, latest from $schema.commits order by session');
+    };
+    expect(await sweep()).toEqual([
+      { session: 'a', latest: 10_001 },
+      { session: 'b', latest: 1 },
+    ]);
+    expect((await poll(start.mark)).changed).toBeNull();
+    expect((await poll(early.mark)).changed?.sort()).toEqual([12, 21]);
+    await database.call('end_sessions', ['a']);
+    expect(await sweep()).toEqual([{ session: 'b', latest: 1 }]);
   });
 });
