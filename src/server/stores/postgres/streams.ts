@@ -32,6 +32,8 @@ type Check = { position: number; is_complete: boolean; is_current: boolean };
 
 /** The minimum interval at which the database is polled for actor steps that other workers have committed. */
 const POLL_MS = 50;
+/** Once no watched actor has changed for `afterMs`, the polls are the only cost of the streams, so they slow down. */
+const QUIET = { afterMs: 1000, pollMs: 100 } as const;
 /**
  * The backoff factor for slow polls. The pause after a poll is this multiple of the poll's duration, up to one second.
  */
@@ -61,6 +63,8 @@ export class StepStreams {
   /** Whether the polls since the latest keep-alive have all succeeded, and have accounted for each commit. */
   #isUnbroken = true;
   readonly #checkOne = inBatches(this.#check.bind(this));
+  /** When the steps of an actor were last searched, on the monotonic clock. */
+  #searchedMs = 0;
   #isReading = false;
   #isClosed = false;
   size = 0;
@@ -165,7 +169,8 @@ export class StepStreams {
         await this.#findChanged().catch((error) => this.#noteFailure(error));
         await this.#readDue();
       }
-      this.#pollAfter(Math.min(20 * POLL_MS, Math.max(POLL_MS, REST * (monotonicMs() - beganMs))));
+      const leastMs = this.size > 0 && beganMs > this.#searchedMs + QUIET.afterMs ? QUIET.pollMs : POLL_MS;
+      this.#pollAfter(Math.min(20 * POLL_MS, Math.max(leastMs, REST * (monotonicMs() - beganMs))));
     };
     if (!this.#isClosed) this.#timers.set('stream poll', delayMs, poll);
   }
@@ -192,6 +197,7 @@ export class StepStreams {
     let names: readonly string[] = [];
     try {
       while (this.#due.size > 0) {
+        this.#searchedMs = monotonicMs();
         names = [...this.#due].slice(0, CHUNK);
         for (const name of names) this.#due.delete(name);
         await this.#read(
