@@ -1,4 +1,5 @@
-import { isEnabled, NEED, observes, type RegisterStep } from './register.ts';
+import { OptionalSteps } from './optional-steps.ts';
+import { isEnabled, NEED, type RegisterStep } from './register.ts';
 
 export type Verdict = 'ok' | 'illegal' | 'unknown';
 
@@ -94,7 +95,7 @@ class Search {
   /** The remaining required steps form a ring in the order of their calls, which begins and ends here. */
   readonly #ring: Node;
   readonly #required: readonly Node[];
-  readonly #optional: readonly Node[];
+  readonly #optional: OptionalSteps<Node>;
   /** The steps whose need names a value, those that must find it, and those that write it. */
   readonly #naming = new ByValue();
   readonly #demands = new ByValue();
@@ -120,13 +121,14 @@ class Search {
       .toSorted((a, b) => a.calledAt - b.calledAt)
       .map((step, number): Node => ({ step, number, isPlaced: false, previous: ring, next: ring }));
     this.#required = nodes.filter(({ step }) => Number.isFinite(step.returnedAt));
-    this.#optional = nodes.filter(({ step }) => !Number.isFinite(step.returnedAt));
     this.#left = this.#required.length;
     for (const node of this.#required) {
       node.previous = ring.previous;
       link(node);
     }
     for (const node of nodes) this.#index(node);
+    const optional = nodes.filter(({ step }) => !Number.isFinite(step.returnedAt));
+    this.#optional = new OptionalSteps(optional, (value) => this.#naming.first(value) !== undefined);
   }
 
   /** Whether some step needs a value that no write could have written before the step returned. */
@@ -139,14 +141,13 @@ class Search {
 
   run({ maxStates, cancelled }: SearchLimits): SearchResult {
     const seen = new Set<string>();
-    /** The configurations on the way here, and their next steps that were not tried yet, the best one last. */
-    const choices: { readonly length: number; readonly moves: Node[] }[] = [];
+    /** The configurations on the way here, and their next steps that were not tried yet. */
+    const choices: { readonly length: number; readonly moves: Iterator<Node, undefined> }[] = [];
     for (;;) {
       const open = this.#settle();
       if (this.#left === 0) return { verdict: 'ok', states: seen.size, order: this.#order };
       const configuration = this.#serialize(open);
-      const moves = seen.has(configuration) ? [] : this.#movesFrom(open);
-      if (moves.length === 0 && this.#goal === 'longest order') this.#remember(open);
+      let move: Node | undefined;
       if (!seen.has(configuration)) {
         seen.add(configuration);
         const isOver = seen.size > maxStates;
@@ -154,13 +155,20 @@ class Search {
           const stopped = isOver ? 'budget' : 'cancelled';
           return { verdict: 'unknown', stopped, states: seen.size, order: [] };
         }
+        const moves = this.#movesFrom(open);
+        choices.push({ length: this.#placed.length, moves });
+        move = moves.next().value;
       }
-      choices.push({ length: this.#placed.length, moves });
-      while (choices.at(-1)?.moves.length === 0) choices.pop();
-      const choice = choices.at(-1);
-      if (choice === undefined) return { verdict: 'illegal', states: seen.size, order: this.#longest.order };
-      this.#takeBackTo(choice.length);
-      this.#place(choice.moves.pop()!);
+      if (move === undefined && this.#goal === 'longest order') this.#remember(open);
+      while (move === undefined) {
+        const choice = choices.at(-1);
+        if (choice === undefined)
+          return { verdict: 'illegal', states: seen.size, order: this.#longest.order };
+        this.#takeBackTo(choice.length);
+        move = choice.moves.next().value;
+        if (move === undefined) choices.pop();
+      }
+      this.#place(move);
     }
   }
 
@@ -202,13 +210,15 @@ class Search {
    */
   #serialize(open: readonly Node[]): string {
     const numbers = open.map(({ number }) => number);
-    for (const { isPlaced, number } of this.#optional) if (isPlaced) numbers.push(number);
     const state = this.#state;
-    return `${numbers} ${state === undefined || this.#naming.hasLeft(state) ? state : ''}`;
+    return `${numbers} ${this.#optional.placedId} ${state === undefined || this.#naming.hasLeft(state) ? state : ''}`;
   }
 
-  /** The steps to try next: those that return first are last, and optional ones come before them. */
-  #movesFrom(open: readonly Node[]): Node[] {
+  /**
+   * The steps to try next, in the order of their returns. The optional ones are last, and are only looked for when the
+   * others have failed. Resume it only in the configuration in which it has begun.
+   */
+  *#movesFrom(open: readonly Node[]): Generator<Node, undefined> {
     const last = this.#placed.at(-1)?.node.step.returnedAt;
     const isAfterOptional = last === Number.POSITIVE_INFINITY;
     const able = open
@@ -216,26 +226,18 @@ class Search {
       .sort((a, b) => a.step.returnedAt - b.step.returnedAt);
     const isWrite = ({ step }: Node) => step.need === NEED.nothing;
     const hidden = able.find((node) => isWrite(node) && this.#isUnobserved(node.step.written!));
-    const moves: Node[] = [];
-    for (const node of [...able, ...this.#optionalAmong(open)]) {
-      if (isWrite(node) && (isAfterOptional || (hidden ?? node) !== node)) continue;
-      if (!this.#losesDemand(node) && !moves.some((other) => isAlike(other.step, node.step)))
-        moves.push(node);
+    const isAllowed = (node: Node) =>
+      !(isWrite(node) && (isAfterOptional || (hidden ?? node) !== node)) && !this.#losesDemand(node);
+    const tried: Node[] = [];
+    const isNew = ({ step }: Node) => !tried.some((other) => isAlike(other.step, step));
+    for (const node of able) {
+      if (!isAllowed(node) || !isNew(node)) continue;
+      tried.push(node);
+      yield node;
     }
-    return moves.reverse();
-  }
-
-  /** The optional steps that can be placed now, and whose value a possible next step can observe. */
-  #optionalAmong(open: readonly Node[]): readonly Node[] {
-    const firstReturn = findFirstReturn(open);
-    const left = this.#optional.filter(({ isPlaced, step }) => !isPlaced && step.calledAt < firstReturn);
-    if (left.length === 0) return left;
-    const next = [...open, ...left];
-    return left.filter(({ step }) => {
-      const written = step.written!;
-      if (written === this.#state || !isEnabled(step, this.#state)) return false;
-      return next.some((other) => observes(other.step, written));
-    });
+    const withWrites = !isAfterOptional && hidden === undefined;
+    for (const node of this.#optional.listUseful(this.#state, open, findFirstReturn(open), withWrites))
+      if (isAllowed(node) && isNew(node)) yield node;
   }
 
   /** Whether no remaining step can observe that the register has this value. */
@@ -259,10 +261,11 @@ class Search {
     this.#placed.push({ node, before: this.#state });
     node.isPlaced = true;
     this.#state = node.step.written ?? this.#state;
-    if (!Number.isFinite(node.step.returnedAt)) return;
-    this.#left -= 1;
-    node.previous.next = node.next;
-    node.next.previous = node.previous;
+    if (Number.isFinite(node.step.returnedAt)) {
+      this.#left -= 1;
+      node.previous.next = node.next;
+      node.next.previous = node.previous;
+    } else this.#optional.place(node);
   }
 
   /** Removes the latest steps, until `length` steps are left. */
@@ -271,9 +274,10 @@ class Search {
       const { node, before } = this.#placed.pop()!;
       node.isPlaced = false;
       this.#state = before;
-      if (!Number.isFinite(node.step.returnedAt)) continue;
-      this.#left += 1;
-      link(node);
+      if (Number.isFinite(node.step.returnedAt)) {
+        this.#left += 1;
+        link(node);
+      } else this.#optional.takeBack(node);
     }
   }
 

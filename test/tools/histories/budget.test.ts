@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { checkLinearizability } from '../../../src/tools/histories/index.ts';
+import { checkLinearizability, PRECONDITION_FAILED } from '../../../src/tools/histories/index.ts';
 import { Recorder } from './recorder.ts';
 import { simulateRegisters } from './simulated-registers.ts';
 
@@ -82,4 +82,17 @@ test('a check can be cancelled in the middle of one key', () => {
 
 test('equal histories have equal results, including the number of states', () => {
   expect(checkLinearizability(hard)).toEqual(checkLinearizability(hard));
+});
+
+test('unknown writes of values that nobody has seen are interchangeable, so their subsets are not searched', () => {
+  const recorder = new Recorder().whole(0, 'write', 'x', 'ok', { value: 'a' });
+  for (const value of MANY) recorder.whole(1 + value, 'write', 'x', 'info', { value });
+  // Each refusal needs one of the unknown writes, and there is one too few.
+  for (let round = 0; round <= MANY.length; round += 1) {
+    recorder.whole(0, 'write', 'x', 'ok', { value: 'a' });
+    recorder.whole(0, 'cas', 'x', 'fail', { value: ['a', 'b'], error: PRECONDITION_FAILED });
+  }
+  const options = { maxStates: 1000 };
+  expect(checkLinearizability(recorder.events, options).verdict).toBe('illegal');
+  expect(checkLinearizability(recorder.events.slice(0, -4), options).verdict).toBe('ok');
 });
