@@ -28,6 +28,11 @@ export function familyCpuMsOf(pid: number): number {
   return sum;
 }
 
+/** The same for the children of this process that have ended, with their own children. It needs /proc. */
+export function endedChildrenCpuMs(): number {
+  return statOf(process.pid).endedChildrenMs;
+}
+
 /** proc(5): the name in parentheses may hold anything; utime, stime, cutime and cstime begin at the 12th field after it. */
 function statOf(pid: number) {
   const stat = readFileSync(`/proc/${pid}/stat`, 'utf8');

@@ -11,6 +11,7 @@ const BENCHMARKS = new Map([
   ['flood', 'a client with a token, while others flood each port of the leader'],
   ['overload', 'goodput and unknown outcomes beyond the capacity of the server'],
   ['actors', 'the memory, disk and start time of a server with many idle actors'],
+  ['growth', 'the CPU time of each feature at two sizes'],
 ]);
 
 const HELP = `Usage: npm run bench -- NAME [options]

@@ -28,10 +28,7 @@ import { familyCpuMsOf } from '../cpu.ts';
 
 const pathOf = (file: string) => fileURLToPath(new URL(file, import.meta.url));
 export const PROGRAM = pathOf('../../dist/actorum.js');
-const MACHINES = ['counters.ts', 'contexts.ts', 'order.ts', 'workflows.ts'].flatMap((file) => [
-  '--actors',
-  pathOf(file),
-]);
+const MACHINES = ['counters.ts', 'contexts.ts', 'order.ts', 'workflows.ts'].map(pathOf);
 const DBOS = '@dbos-inc/dbos-sdk@5.3.0';
 const PATIENCE_MS = 60_000;
 
@@ -55,15 +52,22 @@ export type Cluster = { readonly servers: readonly Server[]; leader(): Promise<S
 /** The processes and the data of one part of the benchmark. */
 export class System {
   readonly #dir: string;
+  /** The options that name the modules. */
+  readonly #actors: readonly string[];
   readonly #processes = new Set<ChildProcess>();
   #database: PostgresServer | null = null;
   /** Stands between the servers and the database, if that is to be distant. */
   #proxy: { readonly thread: Worker; readonly port: string } | null = null;
   #crash: Error | null = null;
 
-  /** @param dir an empty folder @param node the path of the Node that runs the servers */
-  constructor(dir: string, node: string) {
+  /**
+   * @param dir an empty folder
+   * @param node the path of the Node that runs the servers
+   * @param modules the paths of the modules with the machines
+   */
+  constructor(dir: string, node: string, modules: readonly string[] = MACHINES) {
     this.#dir = dir;
+    this.#actors = modules.flatMap((module) => ['--actors', module]);
     // The executable finds this one on PATH, and starts it with the flags that users get.
     mkdirSync(join(dir, 'bin'));
     symlinkSync(node, join(dir, 'bin', 'node'));
@@ -75,7 +79,7 @@ export class System {
     const cluster = members.map(({ name, peer }) => `${name}=${peer}`).join();
     const servers = members.map(({ name, http }) => {
       const options = flags({ id: name, cluster, http, 'data-dir': join(this.#dir, name) });
-      const args = ['serve', ...options, ...(holds === 'actors' ? MACHINES : [])];
+      const args = ['serve', ...options, ...(holds === 'actors' ? this.#actors : [])];
       return this.#server(PROGRAM, args, http, '/ready');
     });
     return this.#cluster(servers, async ({ url }) => {
@@ -122,7 +126,7 @@ export class System {
     const [{ http }] = (await planMembers(1)) as [Member];
     const { url, start } = this.#server(
       PROGRAM,
-      ['serve', ...flags({ store, http }), ...MACHINES],
+      ['serve', ...flags({ store, http }), ...this.#actors],
       http,
       '/ready',
     );
