@@ -15,14 +15,9 @@ import { createLogger, type Logger } from '../core/host/log.ts';
 import { bindCalls, buildActorTypes, type EmbeddedNode, explainUsageErrors } from './embedded-node.ts';
 import { runInChildProcess, runInProcess } from './executor/user-code.ts';
 import type { Authorize } from './http/authorization.ts';
+import { isModulePath, type ModulePath, type NodeOptions } from './node-options.ts';
 import { NodeSlot } from './node-slot.ts';
-import {
-  checkOptions,
-  isModulePath,
-  type ModulePath,
-  type NodeOptions,
-  type ServeOptions,
-} from './options.ts';
+import { checkOptions, type ServeOptions } from './options.ts';
 import type { Serving, UserCode } from './running-node.ts';
 import { serve } from './serving.ts';
 import { formatHostAndPort } from './transport/sockets.ts';
@@ -51,7 +46,7 @@ export type {
   Limited,
   Verdict,
 } from './http/authorization.ts';
-export type { ModulePath } from './options.ts';
+export type { ModulePath } from './node-options.ts';
 export type { PostgresPool } from './stores/postgres/pool.ts';
 export type { FieldValue } from './wire/actor-changes.ts';
 export type { EmbeddedNode, NodeOptions };

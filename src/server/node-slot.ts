@@ -1,6 +1,7 @@
 import { resolve } from 'node:path';
 import { CallWindow } from '../client/window.ts';
-import type { NodeOptions, ServeOptions } from './options.ts';
+import type { NodeOptions } from './node-options.ts';
+import type { ServeOptions } from './options.ts';
 import type { Serving } from './running-node.ts';
 
 /** A dev server may also evaluate this module again, so the slots belong to the process. */

@@ -13,7 +13,8 @@ import {
   explainUsageErrors,
 } from '../../embedded-node.ts';
 import type { Authorize } from '../../http/authorization.ts';
-import { checkOptions, isModulePath, type NodeOptions } from '../../options.ts';
+import { isModulePath, type NodeOptions } from '../../node-options.ts';
+import { checkOptions } from '../../options.ts';
 import { admit, readActor } from '../../routes/actor-calls.ts';
 import { DURATIONS, durationOf } from '../../util/duration.ts';
 import { VirtualNode } from './virtual-node.ts';
