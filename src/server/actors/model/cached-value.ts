@@ -1,6 +1,6 @@
 import { fromJson } from '../../../../machines/parse-json.ts';
 import { isObject } from '../../../core/util/containers.ts';
-import { PLAIN } from './tagged-json.ts';
+import { isTagged, PLAIN } from './tagged-json.ts';
 import { type Fields, type FieldsForm, isJsonPrimitive } from './value-forms.ts';
 
 /**
@@ -53,6 +53,8 @@ export class CachedValue {
   readonly count: number;
   /** False if JSON keeps the value exactly. */
   readonly needsTags: boolean;
+  /** Whether a string or a field name may begin like a tag. Even the text of plain JSON then has marks. */
+  readonly hasEscapes: boolean;
   #text: string | undefined;
 
   /** @param text is undefined if the value is plain JSON without tags */
@@ -65,11 +67,14 @@ export class CachedValue {
     let count = 1;
     let needsTags =
       shape.type === 'fields' ? shape.owner !== PLAIN : shape.type !== 'Array' && shape.type !== 'string';
+    let hasEscapes = shape.type === 'fields' ? shape.names.some(isTagged) : shape.type === 'opaque';
     for (const part of parts) {
+      hasEscapes ||= isCached(part) ? part.hasEscapes : isTagged(part);
       count += isCached(part) ? part.count : 1;
       needsTags ||= isCached(part) ? part.needsTags : !isJsonPrimitive(part);
     }
     this.needsTags = needsTags;
+    this.hasEscapes = hasEscapes;
     this.count = count;
   }
 

@@ -60,6 +60,7 @@ type PathSegment = string | number | { readonly key: unknown } | { readonly entr
  * repeats a field name in the path of every value below it.
  */
 const MAX_TYPES_LENGTH = 8_000_000;
+const MAX_JOINED_ITEM_LENGTH = 300;
 
 export class ValueWriter {
   /**
@@ -407,8 +408,8 @@ export class ValueWriter {
       end += 1 + part.text.length;
       typesLength += part.typesLength;
     }
-    // A short slice would keep the long text alive.
-    if (count === 0 || 2 * end < old.text.length) return 0;
+    // A short slice would keep the long text alive. For long items, the slice costs more than it saves.
+    if (count === 0 || 2 * end < old.text.length || end > MAX_JOINED_ITEM_LENGTH * count) return 0;
     this.#addCachedText(old.text.slice(1, end), typesLength);
     for (let position = 0; position < count; position += 1) this.#parts?.push(parts[position]);
     return count;

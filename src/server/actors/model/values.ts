@@ -238,7 +238,14 @@ export class Codec {
     const isPlain = !isTagged && !given.graph.needsTags;
     if (isPlain && !given.previous) return { texts: values.map((one) => JSON.stringify(one)), isTagged };
     const written = write(given, values, { labels: refs?.labels, isDecoded: false, isPlain });
-    if (isPlain) return { ...written, texts: written.texts.map(withoutTypes), isTagged };
+    if (isPlain) {
+      const isExact = (at: number) => at === 0 && !written.cached?.hasEscapes;
+      return {
+        ...written,
+        texts: written.texts.map((text, at) => (isExact(at) ? text : withoutTypes(text))),
+        isTagged,
+      };
+    }
     if (!given.graph.needsCheck && !written.needsCopy) return written;
     const { texts, cached } = written;
     const reader = this.createReader(knownRefs);

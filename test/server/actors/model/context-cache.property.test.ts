@@ -50,7 +50,7 @@ function createDraw(seed: number): Draw {
   };
 }
 
-/** Makes and changes values. Variety 0 has JSON, 1 adds dates, collections and instances, and 2 all the rest. */
+/** Makes and changes values. Variety 0 has JSON and dates, 1 adds collections and instances, and 2 all the rest. */
 class Editor {
   readonly #draw: Draw;
   readonly #variety: number;
@@ -70,6 +70,7 @@ class Editor {
     const isRare = this.#variety > 1 && draw(6) === 0;
     if (depth === 0 || draw(3) === 0) {
       if (isRare) return draw(8) === 0 ? new Ref(`a/${draw(3)}`) : this.#pick(LEAVES)();
+      if (draw(30) === 0) return new Date(draw(3));
       if (isRich) return draw(2) === 0 ? new Date(draw(3)) : this.#pick(PRIMITIVES);
       return this.#pick([draw(3), null, true, 'a', '~D', '\t', 'long'.repeat(60), '~long'.repeat(60)]);
     }
@@ -85,7 +86,7 @@ class Editor {
   /** Changes one object of the context in place. */
   change(context: object): void {
     const objects = listObjects(context);
-    const target = this.#draw(6) === 0 ? context : this.#pick(objects);
+    const target = this.#pick(this.#draw(3) === 0 ? objects.slice(0, 3) : objects);
     const isShared = this.#draw(this.#variety > 1 ? 5 : 40) === 0;
     const value = isShared ? this.#pick(objects) : this.create(2);
     if (target instanceof Date) target.setTime(this.#pick([0, 1, 2, Number.NaN]));
@@ -127,6 +128,7 @@ class Editor {
       () => entries.splice(at, 1),
       () => entries.pop(),
       () => entries.reverse(),
+      () => entries.splice(other, 0, entries[at]!),
       () => entries.push(...entries.splice(at, 1)),
       () => (entries[at]![1] = value),
       () => (entries[at]![0] = `${this.#draw(3)}x`),
