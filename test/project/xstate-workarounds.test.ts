@@ -148,3 +148,12 @@ it('post: the oldest development build throws if a stopped actor gets an event t
   const actor = oldest.createActor(oldest.createMachine({})).start().stop();
   expect(() => actor.send({ type: 'PAY', cents: 5n })).toThrow(/serialize a BigInt/);
 });
+
+it('detachExecutor: a microstep puts a closure of its own into the scope', () => {
+  const executors = new Set<unknown>();
+  const note = ({ self }: { self: object }) => void executors.add(Object(self)._actorScope.actionExecutor);
+  const actor = createActor(createMachine({ on: { GO: { actions: note } } })).start();
+  actor.send({ type: 'GO' });
+  actor.send({ type: 'GO' });
+  expect(executors.size).toBe(2);
+});

@@ -1,7 +1,7 @@
 import { fromJson } from '../../../../machines/parse-json.ts';
 import { isObject } from '../../../core/util/containers.ts';
 import { isTagged, PLAIN } from './tagged-json.ts';
-import { type Fields, type FieldsForm, isJsonPrimitive } from './value-forms.ts';
+import { type Fields, type FieldsForm, type Form, isJsonPrimitive, isShownAsStored } from './value-forms.ts';
 
 /**
  * A cached value is an immutable tree that mirrors a stored value, and has the text of each of its parts. User code
@@ -29,7 +29,7 @@ export type Shape =
 export type ClassRange = readonly [before: string | undefined, after: string];
 
 /** A shorter string is written faster than its cached text is found. */
-export const MIN_CACHED_STRING = 200;
+const MIN_CACHED_STRING = 200;
 /** Deeper values are opaque, so that the cache never needs more stack than the text does. */
 export const MAX_CACHED_DEPTH = 100;
 
@@ -97,12 +97,20 @@ export function isCached(part: unknown): part is CachedValue {
   return typeof part === 'object' && part !== null;
 }
 
-export function fieldsShapeOf(owner: FieldsForm['owner'], names: readonly string[]): Shape {
+export function shapeOf(value: object, form: Form): Shape {
+  if (!isShownAsStored(value, form)) return SHAPES.opaque;
+  if (form.type === 'fields') return fieldsShapeOf(form.owner, form.names);
+  if (form.type === 'list') return SHAPES[form.kind ?? 'Array'];
+  if (form.type === 'text') return form.kind === 'Date' ? SHAPES.date : { type: 'text', kind: form.kind };
+  return form.type === 'map' ? SHAPES.Map : SHAPES.opaque;
+}
+
+function fieldsShapeOf(owner: FieldsForm['owner'], names: readonly string[]): Shape {
   const isAssignable = typeof owner !== 'string' && !names.some((name) => name in Object.prototype);
   return { type: 'fields', owner, names, isAssignable };
 }
 
-/** Converts parsed JSON that has no tags to a part. */
+/** Converts plain JSON to a part. `text` is its tagged JSON, which can be omitted if it has no marks. */
 export function cacheJson(json: unknown, depth: number, text?: string): unknown {
   if (typeof json === 'string' && json.length >= MIN_CACHED_STRING)
     return new CachedValue(SHAPES.string, [json], text);

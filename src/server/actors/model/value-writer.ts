@@ -7,12 +7,10 @@ import {
   CachedValue,
   type ClassRange,
   cacheJson,
-  fieldsShapeOf,
   isCached,
   MAX_CACHED_DEPTH,
-  MIN_CACHED_STRING,
   SHAPES,
-  type Shape,
+  shapeOf,
 } from './cached-value.ts';
 import {
   HEADER_FIELD,
@@ -183,7 +181,8 @@ export class ValueWriter {
       this.#latestClass,
     ];
     const form = isObject(value) ? this.#graph.formOf(value) : undefined;
-    const shape = form ? this.#shapeOf(value as object, form) : SHAPES.opaque;
+    const isOpaque = !form || this.#labels.has(value as object) || this.#path.length >= MAX_CACHED_DEPTH;
+    const shape = isOpaque ? SHAPES.opaque : shapeOf(value as object, form);
     const parts: unknown[] = [];
     this.#parts = shape === SHAPES.opaque ? null : parts;
     this.#offset += before.length;
@@ -194,10 +193,7 @@ export class ValueWriter {
     this.#offset -= before.length;
     this.#text = before + text;
     if (form === null) return cacheJson(fromJson(text), this.#path.length, text);
-    if (typeof value === 'string') {
-      const string = fromJson(withoutTypes(text)) as string;
-      return string.length < MIN_CACHED_STRING ? string : new CachedValue(SHAPES.string, [string], text);
-    }
+    if (typeof value === 'string') return cacheJson(fromJson(withoutTypes(text)), 0, text);
     if (form === undefined && (typeof value !== 'bigint' || !('toJSON' in BigInt.prototype))) return value;
     if (form?.type === 'text') parts.push(shape === SHAPES.date ? parseDate(form.text).getTime() : form.text);
     // This makes V8 flatten a short text, which later views then copy as one piece.
@@ -213,15 +209,6 @@ export class ValueWriter {
       this.#typesLength - typesLength,
       classes,
     );
-  }
-
-  #shapeOf(value: object, form: Form): Shape {
-    if (this.#labels.has(value) || this.#path.length >= MAX_CACHED_DEPTH || !isShownAsStored(value, form))
-      return SHAPES.opaque;
-    if (form.type === 'fields') return fieldsShapeOf(form.owner, form.names);
-    if (form.type === 'list') return SHAPES[form.kind ?? 'Array'];
-    if (form.type === 'text') return form.kind === 'Date' ? SHAPES.date : { type: 'text', kind: form.kind };
-    return form.type === 'map' ? SHAPES.Map : SHAPES.opaque;
   }
 
   /** @param display what a view shows here, unless that is the value itself */

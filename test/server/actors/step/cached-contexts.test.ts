@@ -99,7 +99,7 @@ it('cached parts count against the limits of a view', () => {
   const createDates = () => ({ ['a'.repeat(100_000)]: Array.from({ length: 30 }, () => new Date(0)) });
   const dates = startActor('limits/dates', [createDates(), createDates()]);
   expect(() => dates.take((items) => items.push(createDates()))).toThrow('the paths of its dates');
-  const createLine = () => ({ at: new Date(0), text: 'a'.repeat(250) });
-  const lines = startActor('limits/lines', Array.from({ length: 13_000 }, createLine));
+  const createLine = () => ({ at: new Date(0), text: 'a'.repeat(29_950) });
+  const lines = startActor('limits/lines', Array.from({ length: 130 }, createLine));
   expect(() => lines.take((items) => items.push({ text: 'a'.repeat(200_000) }))).toThrow('more than 4000000');
 });
