@@ -1206,7 +1206,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: 'a new owner starts the first invocation that it loads',
     file: 'src/server/actors/owner/invocations.ts',
-    search: 'this.#awaited.size > 0 && isLimited(open)',
+    search: 'this.#recovery.isAwaiting && isLimited(open)',
     replace: 'false && isLimited(open)',
     test: 'test/server/testing/simulator/source-options.test.ts',
     title: 'oldest invocation first',

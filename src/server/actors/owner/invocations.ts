@@ -1,7 +1,5 @@
 import { invariant } from '../../../../machines/assert.ts';
 import type { ExecutorEnding, ExecutorTask } from '../../../../machines/server/executor.machine.ts';
-import type { ProgressMark } from '../../../client/wire/progress.ts';
-import { DueQueue } from '../../../core/util/due-queue.ts';
 import { hash } from '../../../core/util/hash.ts';
 import type { ActorRow } from '../../wire/actor-changes.ts';
 import type { ActorReport, StepReport } from '../executor/protocol.ts';
@@ -11,8 +9,19 @@ import type { AttemptOutcome } from '../step/actor-monitor.ts';
 import type { Edit } from '../step/cause.ts';
 import { formatName } from '../step/refusals.ts';
 import { CrashPolicy } from './crash-policy.ts';
-import type { PermitRequest, Permits } from './permits.ts';
+import {
+  buildPermitRequest,
+  type InvokingActor,
+  isLimited,
+  isSameAttempt,
+  type OpenInvocation,
+  rankOf,
+  showKey,
+} from './open-invocation.ts';
+import type { Permits } from './permits.ts';
 import type { Backlog, OwnerDependencies } from './ports.ts';
+import { countCrashes, isSuspect, MAX_CRASHES, Probation } from './probation.ts';
+import { Recovery } from './recovery.ts';
 import { Slots } from './slots.ts';
 import { type Handover, type RunningPromise, WindDown } from './wind-down.ts';
 
@@ -24,74 +33,6 @@ type InvocationsDependencies = OwnerDependencies & {
   isBusy(name: string): boolean;
   submit(name: string, cause: Edit | { readonly type: 'recover' }): void;
 };
-
-/** An actor that has unfinished invocations as of its latest commit. */
-type InvokingActor = {
-  /** The index of the actor's latest committed step. */
-  index: number;
-  readonly name: string;
-  readonly open: Map<string, OpenInvocation>;
-  /** The number of commits that `follow` has seen. */
-  commits: number;
-};
-type OpenInvocation = SlotRequest & {
-  readonly actor: InvokingActor;
-  readonly child: ChildRecord;
-  /** The invocation's latest progress record, which may not be committed yet. */
-  invocation: Invocation;
-  /**
-   * The invocation's lifecycle phase:
-   * - `waiting`: it is waiting for a concurrency slot, for its retry back-off, or to be restarted after crashes.
-   * - `starting`: it has a slot, and will start once the attempt is committed.
-   * - `running`: it has a slot and is running.
-   * - `ended`: it has produced a result or was stopped.
-   */
-  phase: 'waiting' | 'starting' | 'running' | 'ended';
-  /** Whether it waits for its permit. It waits for a slot only after that. */
-  awaitsPermit: boolean;
-  /**
-   * Whether it has ended, and keeps its slot and permit until its result is committed. Otherwise a failover could
-   * repeat it after a younger invocation has started.
-   */
-  keepsSlot: boolean;
-  /** The number of the actor's latest commit that still had this invocation. */
-  seenInCommit: number;
-  /** The id of the running attempt. Each retry or restart is a new attempt. */
-  attemptId: number | null;
-  /** The mark of the running attempt's latest progress event, or null before the first. */
-  mark: ProgressMark | null;
-  /** The wall-clock time at which the latest attempt began. */
-  beganMs: number;
-  /** Whether a previous owner of the actor had already started this invocation. */
-  readonly isInherited: boolean;
-  /**
-   * The number of `PROBATION.capacity` units that this invocation holds. It is nonzero only while the invocation is
-   * suspected of crashing the process.
-   */
-  weight: number;
-};
-
-/**
- * The crash limit. If the node itself crashes this many times in a row, each time soon after starting the same invocation,
- * the actor that owns the invocation is suspended. Crashes count only where the user's code runs in the node's process.
- */
-export const MAX_CRASHES = 5;
-/** An invocation's crash count is reset once the process has stayed alive for this long after starting it. */
-const SURVIVED_MS = 10_000;
-/**
- * Settings for isolating an invocation that crashes the node. A crash does not reveal which invocation caused it, so
- * any invocation that was running during two crashes becomes a suspect and is restarted "on probation": it uses
- * `weights[crashes]` units of `capacity` for `ms` milliseconds. Suspects therefore restart in groups of 256, then 16,
- * then alone, and only the real culprit reaches `MAX_CRASHES`.
- */
-const PROBATION = { capacity: 256, weights: [0, 0, 1, 16, 256], ms: 2000 } as const;
-/**
- * Rate limits for recovery after a failover. Every `tickMs`, the new owner loads up to `actors` unfinished actors and
- * restarts up to `starts` invocations.
- */
-const RECOVERY_RATE = { tickMs: 25, actors: 100, starts: 25 } as const;
-/** A waiting invocation stores this many characters of its concurrency key. */
-const SHOWN_KEY_LENGTH = 200;
 
 /**
  * Decides when the executor starts and stops promises, callbacks and observables. An invocation starts after the step that invoked it commits, and is
@@ -105,10 +46,8 @@ export class Invocations {
   readonly #deps: InvocationsDependencies;
   readonly #actors = new Map<string, InvokingActor>();
   readonly #slots: Slots<OpenInvocation>;
-  /**
-   * Invocations suspected of crashing the process that are waiting to restart, ordered by crash count, lowest first.
-   */
-  readonly #suspects = new DueQueue<OpenInvocation>();
+  readonly #probation: Probation;
+  readonly #recovery: Recovery;
   /** Updated invocation records that still need to be saved, keyed by actor name and then by invocation key. */
   readonly #unsaved = new Map<string, Map<string, Invocation>>();
   /** The invocations that are running in the executor, keyed by attempt id. */
@@ -119,37 +58,27 @@ export class Invocations {
   readonly #crashPolicy: CrashPolicy;
   /** The invocations that may not start yet, because their actor is moving or `#crashPolicy` holds it back. */
   readonly #parked = new Set<OpenInvocation>();
-  /**
-   * The names of the actors that still need to be recovered after a failover. They are loaded from the end of the list.
-   */
-  #unrecovered: string[] = [];
-  /**
-   * The actors whose recovery has not finished. Any of them may have the oldest invocation of a key, so the sources
-   * with a `concurrency` wait for them all. Their rows are still loaded only a few at a time.
-   */
-  readonly #awaited = new Set<string>();
-  /**
-   * The number of actors currently being loaded for recovery. It is subtracted from the next tick's quota
-   * (`RECOVERY_RATE.actors`), so that recovery does not starve client requests.
-   */
-  #recoveringCount = 0;
-  /** The number of invocations that recovery may still restart in the current tick. */
-  #restartBudget: number = RECOVERY_RATE.starts;
-  /**
-   * Invocations that recovery is restarting, but whose new attempt is not yet committed. They count against the next
-   * tick's quota (`RECOVERY_RATE.starts`), so recovery slows down when the store is slow.
-   */
-  readonly #resuming = new Set<OpenInvocation>();
   /** The open promises that an executor has lost, and those among them that more than one has. */
   readonly #lostPromises = new WeakSet<OpenInvocation>();
   #repeatedPromises: OpenInvocation[] = [];
-  #probationWeight = 0;
-  #isTicking = false;
   #isStopping = false;
 
   constructor(deps: InvocationsDependencies) {
     this.#deps = deps;
     this.#slots = new Slots(deps.maxPromises ?? MAX_PROMISES, (source) => this.#crashPolicy.limitOf(source));
+    this.#probation = new Probation(deps.timers);
+    this.#recovery = new Recovery({
+      timers: deps.timers,
+      holds: (name) => deps.holds(name),
+      load: (name) => deps.submit(name, { type: 'recover' }),
+      isStopping: () => this.#isStopping,
+      hasSuspects: () => this.#probation.hasSuspects,
+      restartSuspects: () => {
+        for (const open of this.#probation.takeSuspects()) this.#enqueue(open, deps.wallMs());
+      },
+      dispatch: () => this.#dispatch(),
+      onFinished: () => deps.permits?.onRecovered(),
+    });
     this.#crashPolicy = new CrashPolicy({
       ...deps,
       hasWork: (name) => this.#actors.has(name) || deps.isBusy(name),
@@ -157,7 +86,7 @@ export class Invocations {
       onRelease: () => this.#unpark(),
     });
     deps.permits?.listen({
-      isRecovering: () => this.#awaited.size > 0,
+      isRecovering: () => this.#recovery.isAwaiting,
       onGranted: (name, key) => {
         const open = this.#actors.get(name)?.open.get(key);
         if (!open?.awaitsPermit) return;
@@ -197,27 +126,19 @@ export class Invocations {
     return counts;
   }
 
-  /**
-   * Schedules the recovery of actors that previous owners left unfinished. They are loaded gradually, so that client
-   * requests are not delayed.
-   */
+  /** @see Recovery.add */
   recover(names: readonly string[]): void {
-    if (names.length === 0) return;
-    for (const name of names) this.#awaited.add(name);
-    this.#unrecovered = names.toReversed().concat(this.#unrecovered);
-    this.#tick();
+    this.#recovery.add(names);
   }
 
-  /** Called when one of the actors passed to `recover` has been loaded and its recovery step has run. */
+  /** @see Recovery.onLoaded */
   onRecovered(): void {
-    this.#recoveringCount -= 1;
+    this.#recovery.onLoaded();
   }
 
-  /** Called when `follow` has seen the invocations of an actor that was passed to `recover`, or will not see them soon. */
+  /** @see Recovery.stopAwaiting */
   stopAwaiting(name: string): void {
-    if (!this.#awaited.delete(name) || this.#awaited.size > 0) return;
-    this.#deps.permits?.onRecovered();
-    this.#dispatch();
+    this.#recovery.stopAwaiting(name);
   }
 
   /** Lets other invocations pass those of an actor that can take no step for an unknown time. */
@@ -356,7 +277,7 @@ export class Invocations {
       if (open.actor.name === culprit?.actor && culprit.id === 0) continue;
       open.phase = 'waiting';
       open.invocation = { ...open.invocation, isWaiting: true };
-      this.#endProbation(open);
+      this.#probation.end(open);
       this.#enqueue(open);
     }
     this.#unpark();
@@ -502,7 +423,7 @@ export class Invocations {
     } else if (countCrashes(invocation) >= MAX_CRASHES) {
       const reason = `${formatName(actor.name)} fails in "${child.id}": ${MAX_CRASHES} owners crashed soon after starting it, so it may kill its process`;
       return submit(actor.name, { type: 'suspend', reason, source: 'invocations' });
-    } else if (probationWeight(invocation) > 1) return this.#addSuspect(open);
+    } else if (isSuspect(invocation)) return this.#addSuspect(open);
     this.#enqueue(open);
   }
 
@@ -528,7 +449,7 @@ export class Invocations {
 
   /** Whether an older invocation may still be unknown. Where there are permits, their queue knows it. */
   #awaitsRecovery(open: OpenInvocation): boolean {
-    return this.#awaited.size > 0 && isLimited(open) && this.#deps.permits === undefined;
+    return this.#recovery.isAwaiting && isLimited(open) && this.#deps.permits === undefined;
   }
 
   /** Assigns free concurrency slots to waiting invocations, and records a new attempt for each. */
@@ -537,7 +458,7 @@ export class Invocations {
     const isInherited = ({ actor, invocation }: OpenInvocation) => invocation.epoch !== epochOf(actor.name);
     while (!this.#isStopping) {
       const open = this.#slots.next(
-        (tracked) => !this.#awaitsRecovery(tracked) && (this.#restartBudget > 0 || !isInherited(tracked)),
+        (tracked) => !this.#awaitsRecovery(tracked) && (this.#recovery.mayRestart || !isInherited(tracked)),
       );
       if (open === undefined) break;
       const { actor, invocation } = open;
@@ -552,19 +473,14 @@ export class Invocations {
         if (this.#crashPolicy.holdsBack(actor.name)) this.#releasePermit(open);
         continue;
       }
-      if (this.#probationWeight + probationWeight(invocation) > PROBATION.capacity) {
+      if (!this.#probation.hasRoomFor(open)) {
         this.#slots.release(open);
         this.#addSuspect(open);
         continue;
       }
-      if (isInherited(open)) {
-        this.#restartBudget -= 1;
-        this.#resuming.add(open);
-        this.#tickSoon();
-      }
+      if (isInherited(open)) this.#recovery.beginRestart(open);
       open.phase = 'starting';
-      open.weight = probationWeight(invocation);
-      this.#probationWeight += open.weight;
+      this.#probation.begin(open);
       const [attempts, crashes] = [invocation.attempts + 1, countCrashes(invocation) || undefined];
       this.#updateInvocation(open, {
         epoch: epochOf(actor.name),
@@ -576,55 +492,14 @@ export class Invocations {
     }
   }
 
-  #tickSoon(): void {
-    if (!this.#isTicking) this.#deps.timers.set('invocations', RECOVERY_RATE.tickMs, () => this.#tick());
-    this.#isTicking = true;
-  }
-
-  #tick(): void {
-    this.#isTicking = false;
-    if (this.#isStopping) return;
-    for (const name of this.#takeUnrecovered()) this.#deps.submit(name, { type: 'recover' });
-    // Restart the invocations suspected of causing crashes last, after all actors have been loaded. Otherwise the same
-    // invocations would be running at every unrelated crash, and would be blamed for it.
-    for (let capacity = PROBATION.capacity - this.#probationWeight; this.#unrecovered.length === 0; ) {
-      const next = this.#suspects.first;
-      if (next === undefined) break;
-      if (next.phase === 'waiting') {
-        capacity -= probationWeight(next.invocation);
-        if (capacity < 0) break;
-        this.#enqueue(next, this.#deps.wallMs());
-      }
-      this.#suspects.takeFirst();
-    }
-    this.#restartBudget = RECOVERY_RATE.starts - this.#resuming.size;
-    if (this.#unrecovered.length + this.#suspects.size + this.#resuming.size > 0) this.#tickSoon();
-    this.#dispatch();
-  }
-
-  #takeUnrecovered(): readonly string[] {
-    const { holds } = this.#deps;
-    const quota = RECOVERY_RATE.actors - this.#recoveringCount;
-    const taken = this.#unrecovered.splice(Math.max(0, this.#unrecovered.length - quota));
-    for (const name of taken) if (!holds(name)) this.stopAwaiting(name);
-    const names = taken.filter(holds);
-    this.#recoveringCount += names.length;
-    return names.reverse();
-  }
-
   #addSuspect(open: OpenInvocation): void {
     this.#releasePermit(open);
-    this.#suspects.add(countCrashes(open.invocation), open);
-    this.#tickSoon();
-  }
-
-  #endProbation(open: OpenInvocation): void {
-    this.#probationWeight -= open.weight;
-    open.weight = 0;
+    this.#probation.addSuspect(open);
+    this.#recovery.tickSoon();
   }
 
   #markSurvived(open: OpenInvocation): void {
-    this.#endProbation(open);
+    this.#probation.end(open);
     if (open.invocation.crashes !== undefined) this.#updateInvocation(open, { crashes: undefined });
   }
 
@@ -638,7 +513,7 @@ export class Invocations {
 
   /** Starts an invocation. The attempt must already be committed and hold a concurrency slot. */
   #start(open: OpenInvocation, row: ActorRow): void {
-    const { timers, types, wallMs, executor, epochOf } = this.#deps;
+    const { types, wallMs, executor, epochOf } = this.#deps;
     const { actor, child, invocation, keyProblem } = open;
     const { name } = actor;
     const id = executor.createId();
@@ -649,20 +524,11 @@ export class Invocations {
     open.mark = null;
     open.beganMs = wallMs();
     this.#running.set(id, open);
-    this.#resuming.delete(open);
+    this.#recovery.endRestart(open);
     types.environment.onAttempt(name, child.key);
     const token = `${epoch}-${id.toString(36)}`;
     executor.send({ type: 'start', attempt: { id, name, epoch, token, row, child, invocation, keyProblem } });
-    if (invocation.crashes === undefined) return;
-    const timer = `probation ${child.key}`;
-    const survive = () => this.#markSurvived(open);
-    // One more crash would suspend this actor. Start no other suspected invocation until this one has run for
-    // `SURVIVED_MS`, or this one could be blamed for a crash that the other caused.
-    if (invocation.crashes === MAX_CRASHES - 1) return timers.set(timer, SURVIVED_MS, survive);
-    timers.set(timer, PROBATION.ms, () => {
-      this.#endProbation(open);
-      timers.set(timer, SURVIVED_MS - PROBATION.ms, survive);
-    });
+    this.#probation.watch(open, () => this.#markSurvived(open));
   }
 
   #retry(open: OpenInvocation, error: string, namedDelayMs: number | undefined): void {
@@ -680,8 +546,7 @@ export class Invocations {
   #postpone(open: OpenInvocation, delayMs: number, change: Partial<Invocation>): void {
     const ms = Math.ceil(this.#deps.types.environment.scaleDelay(delayMs));
     const retryMs = this.#deps.wallMs() + ms;
-    this.#deps.timers.clear(`probation ${open.child.key}`);
-    this.#endProbation(open);
+    this.#probation.cancel(open);
     this.#updateInvocation(open, { ...change, retryMs, isWaiting: true, crashes: undefined });
     this.#backOff(open, ms);
   }
@@ -706,7 +571,7 @@ export class Invocations {
     open.phase = 'ended';
     open.attemptId = null;
     timers.clear(`delay ${child.key}`);
-    this.#resuming.delete(open);
+    this.#recovery.endRestart(open);
     this.#parked.delete(open);
     if (phase === 'waiting') this.#slots.remove(open);
     else if (!keepsSlot && (phase !== 'ended' || open.keepsSlot)) this.#slots.release(open);
@@ -724,52 +589,8 @@ export class Invocations {
   #removeInvocation(open: OpenInvocation): void {
     open.actor.open.delete(open.child.key);
     this.#unsaved.get(open.actor.name)?.delete(open.child.key);
-    this.#deps.timers.clear(`probation ${open.child.key}`);
-    this.#endProbation(open);
+    this.#probation.cancel(open);
     this.#endAttempt(open);
     this.#releasePermit(open);
   }
-}
-
-/** Whether a `concurrency` limits the invocation. One without a valid key only fails, so it takes no turn. */
-function isLimited({ source, keyProblem }: SlotRequest): boolean {
-  return source.concurrency !== undefined && keyProblem === undefined;
-}
-
-/**
- * Orders by age. Among invocations of the same millisecond, one that was interrupted is first. Without keys, a retry
- * joins the end of the queue, so that failing invocations cannot starve all others.
- */
-function rankOf({ invocation, isInherited, source }: OpenInvocation): number {
-  if (!source.isKeyed && invocation.retryMs !== undefined) return invocation.retryMs;
-  return invocation.sinceMs - (isInherited ? 0.5 : 0);
-}
-
-function buildPermitRequest(
-  name: string,
-  key: string,
-  { source, concurrencyKey }: SlotRequest,
-  rank: number,
-): PermitRequest {
-  return { name, key, source: source.name, concurrencyKey, concurrency: source.concurrency!, rank };
-}
-
-function showKey({ concurrencyKey }: SlotRequest): string | undefined {
-  return concurrencyKey?.slice(0, SHOWN_KEY_LENGTH);
-}
-
-function isSameAttempt(a: Invocation, b: Invocation): boolean {
-  return a.epoch === b.epoch && a.attempts === b.attempts && a.isWaiting === b.isWaiting;
-}
-
-/**
- * Returns the number of consecutive process crashes attributed to an invocation. If the previous owner left the
- * invocation running, that counts as one more crash.
- */
-function countCrashes({ crashes = 0, isWaiting }: Invocation): number {
-  return isWaiting ? crashes : crashes + 1;
-}
-
-function probationWeight(invocation: Invocation): number {
-  return PROBATION.weights[countCrashes(invocation)] ?? 0;
 }

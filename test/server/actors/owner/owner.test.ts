@@ -19,8 +19,8 @@ import {
   waitFor,
 } from 'xstate';
 import { order } from '../../../../examples/order/order.ts';
-import { MAX_CRASHES } from '../../../../src/server/actors/owner/invocations.ts';
 import { Owner } from '../../../../src/server/actors/owner/owner.ts';
+import { MAX_CRASHES } from '../../../../src/server/actors/owner/probation.ts';
 import { SOAK, soakOnly } from '../../../support/more.ts';
 import { MemoryOwner, tickingClock } from '../memory-owner.ts';
 
