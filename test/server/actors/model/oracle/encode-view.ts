@@ -14,8 +14,14 @@ export function encodeWholeView(
 ): { view: string; events: string | undefined } {
   const names = ['context', 'output', '$events'];
   const values = [context ?? null, output ?? null, ...(events === undefined ? [] : [events])];
+  /** The copies that are shown have the very refs that were written. */
+  const knownRefs = new Map<string, object>();
+  const formOf = (object: object) => {
+    const form = codec.formOf(object, refs);
+    if (form.type === 'ref') knownRefs.set(String(form.address), object);
+    return form;
+  };
   const traverse = (all: readonly unknown[]) => {
-    const formOf = (object: object) => codec.formOf(object, refs);
     const graph = new ValueGraph({ formOf, pathOf: String, maxLength: 4_000_000 });
     for (const one of all) graph.add(one);
     return graph;
@@ -36,7 +42,11 @@ export function encodeWholeView(
   let { texts, needsCopy } = write(graph, values, { labels: refs.labels, isDecoded: false });
   if (needsCopy) {
     const labels = new WeakMap<object, number>();
-    const reader = codec.createReader({ ...refs, labels });
+    const reader = codec.createReader({
+      ...refs,
+      refOf: (address) => knownRefs.get(String(address)),
+      labels,
+    });
     const copies = texts.map((text) => reader.read(text));
     ({ texts } = write(traverse(copies), copies, { labels, isDecoded: true }));
   }
