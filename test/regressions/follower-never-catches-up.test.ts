@@ -2,7 +2,7 @@ import { expect, it } from 'vitest';
 import { readNemesis } from '../../src/tools/faults/grammar.ts';
 import { readMoves } from '../../src/tools/simulator/moves.ts';
 import { CALM, drawOptions, replayCommand } from '../../src/tools/simulator/options.ts';
-import { LogRun, simulate } from '../../src/tools/simulator/stores/log-run.ts';
+import { LogRun } from '../../src/tools/simulator/stores/log-run.ts';
 
 /**
  * Found by the simulator. A follower refused the last chunk of a snapshot for ever.
@@ -11,7 +11,7 @@ import { LogRun, simulate } from '../../src/tools/simulator/stores/log-run.ts';
  * That write was the identity of the cluster, for which no sync is requested, and no other write followed.
  */
 it('the identity of the cluster does not block a checkpoint', () => {
-  expect(simulate(drawOptions(120732753, 'lin-kv')).failure).toBeNull();
+  expect(new LogRun(drawOptions(120732753, 'lin-kv')).run().failure).toBeNull();
 });
 
 /**
@@ -21,7 +21,7 @@ it('the identity of the cluster does not block a checkpoint', () => {
  * enough, with uncommitted entries of an earlier term. The leader took the rejections for late responses.
  */
 it('a follower detects that its disk is an old copy if its log is long enough, but from an earlier term', () => {
-  expect(simulate(drawOptions(122008375, 'ryw-kv')).failure).toBeNull();
+  expect(new LogRun(drawOptions(122008375, 'ryw-kv')).run().failure).toBeNull();
 });
 
 /**

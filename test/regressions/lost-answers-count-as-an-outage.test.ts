@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import { readNemesis } from '../../src/tools/faults/grammar.ts';
 import { CALM, drawOptions, replayCommand } from '../../src/tools/simulator/options.ts';
-import { simulate } from '../../src/tools/simulator/stores/log-run.ts';
+import { LogRun } from '../../src/tools/simulator/stores/log-run.ts';
 
 /**
  * Found by the simulator (seed 5040504). It reported that "none of 3 reads succeeded" at a node that had served them.
@@ -18,11 +18,11 @@ const FOUND = {
 
 it("operations lost on a client's link do not count as an outage", () => {
   for (const options of [FOUND, { ...LOSSY, nemesis: readNemesis('client-loss:0.9') }]) {
-    expect(simulate(options).failure, replayCommand(options)).toBeNull();
+    expect(new LogRun(options).run().failure, replayCommand(options)).toBeNull();
   }
 });
 
 it('a real outage is still detected when client links are lossy', () => {
   const options = { ...LOSSY, syncMs: 5000, seconds: 30, nemesis: readNemesis('client-loss:0.2') };
-  expect(simulate(options).failure, replayCommand(options)).toMatch(/none of \d+ \w+ succeeded/);
+  expect(new LogRun(options).run().failure, replayCommand(options)).toMatch(/none of \d+ \w+ succeeded/);
 });

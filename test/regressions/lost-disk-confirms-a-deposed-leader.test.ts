@@ -4,7 +4,7 @@ import type { QueuedRead } from '../../machines/raft/events.ts';
 import { markForwarded } from '../../machines/raft/reads.ts';
 import { readNemesis } from '../../src/tools/faults/grammar.ts';
 import { CALM, drawOptions, replayCommand } from '../../src/tools/simulator/options.ts';
-import { simulate } from '../../src/tools/simulator/stores/log-run.ts';
+import { LogRun } from '../../src/tools/simulator/stores/log-run.ts';
 import { appendRequest, entry, proposal, READ, write } from '../support/messages.ts';
 import { effectsOf, RaftChart, sent } from '../support/raft-chart.ts';
 import { type Envelope, partition, RaftNetwork } from '../support/raft-network.ts';
@@ -105,7 +105,7 @@ describe('a deposed leader does not count a node that has lost its disk towards 
     const nemesis = readNemesis('false-majority@5');
     for (let seed = 1; seed <= 5; seed += 1) {
       const options = { ...drawOptions(seed), ...CALM, nodes: 3, seconds: 4, valueBytes: 0, nemesis };
-      const { failure, stats } = simulate(options);
+      const { failure, stats } = new LogRun(options).run();
       expect(failure, `replay: ${replayCommand(options)}`).toBeNull();
       expect(stats.faults['false-majority']).toBeGreaterThan(0);
     }

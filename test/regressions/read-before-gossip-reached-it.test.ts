@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import { readNemesis } from '../../src/tools/faults/grammar.ts';
 import { drawOptions, replayCommand } from '../../src/tools/simulator/options.ts';
-import { simulateConflictStore } from '../../src/tools/simulator/stores/conflict-store-run.ts';
+import { ConflictStoreRun } from '../../src/tools/simulator/stores/conflict-store-run.ts';
 
 /**
  * Found by the simulator (lww-kv with full disks). The run failed with "without writes no value changes",
@@ -14,6 +14,6 @@ import { simulateConflictStore } from '../../src/tools/simulator/stores/conflict
 it('a node whose disk has failed is restarted before all nodes are compared', () => {
   const nemesis = readNemesis('disk-full@5');
   const options = { ...drawOptions(585, 'lww-kv'), mode: 'vv' as const, seconds: 1, nemesis };
-  const { failure } = simulateConflictStore(options);
+  const { failure } = new ConflictStoreRun(options).run();
   expect(failure, replayCommand(options)).toBeNull();
 });

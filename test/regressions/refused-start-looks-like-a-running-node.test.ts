@@ -2,7 +2,7 @@ import { expect, it } from 'vitest';
 import { apply, emptyWorld } from '../../src/core/trace/world.ts';
 import { readNemesis } from '../../src/tools/faults/grammar.ts';
 import { drawOptions } from '../../src/tools/simulator/options.ts';
-import { simulate } from '../../src/tools/simulator/stores/log-run.ts';
+import { LogRun } from '../../src/tools/simulator/stores/log-run.ts';
 import { soakOnly } from '../support/more.ts';
 
 /**
@@ -17,10 +17,10 @@ it('a node that cannot start because of its disk is down in the trace', () => {
   // Seed 5 has a refused start. If a change of the simulator moves it, the soak shows another one.
   const refusals = [5, ...soakOnly(1, 2, 3, 4, 6, 7, 8)].flatMap((seed) => {
     const world = emptyWorld([]);
-    const result = simulate({ ...options, seed }, undefined, (record) => {
+    const result = new LogRun({ ...options, seed }, undefined, (record) => {
       apply(world, record);
       return true;
-    });
+    }).run();
     const down = [...world.nodes].filter(([, { up }]) => !up).map(([name]) => name);
     expect(down.sort()).toEqual([...result.stats.refused].sort());
     return down.map((name) => world.nodes.get(name)?.reason);

@@ -7,7 +7,7 @@ import {
   replayCommand,
   type SimulationOptions,
 } from '../../src/tools/simulator/options.ts';
-import { LogRun, simulate } from '../../src/tools/simulator/stores/log-run.ts';
+import { LogRun } from '../../src/tools/simulator/stores/log-run.ts';
 import { soakOnly } from '../support/more.ts';
 
 /**
@@ -22,7 +22,7 @@ it.each([50008417, ...soakOnly(5011410)])(
   'a majority serves large writes over slow, lossy links (seed %i)',
   (seed) => {
     const options = drawOptions(seed, 'lin-kv');
-    expect(simulate(options).failure, replayCommand(options)).toBeNull();
+    expect(new LogRun(options).run().failure, replayCommand(options)).toBeNull();
   },
 );
 

@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
 import { drawOptions } from '../../src/tools/simulator/options.ts';
-import { simulate } from '../../src/tools/simulator/stores/log-run.ts';
+import { LogRun } from '../../src/tools/simulator/stores/log-run.ts';
 
 /**
  * Found by the simulator. It reported two leaders in term 3.
@@ -10,7 +10,7 @@ import { simulate } from '../../src/tools/simulator/stores/log-run.ts';
  * The simulator counted the first election all the same.
  */
 it('an election does not count if its winner crashes before the term is durable', () => {
-  const { failure, leaderships } = simulate(drawOptions(104813805, 'lin-kv'));
+  const { failure, leaderships } = new LogRun(drawOptions(104813805, 'lin-kv')).run();
   expect(failure).toBeNull();
   expect(leaderships.filter(({ term }) => term === 3).map(({ node }) => node)).toEqual(['n2', 'n1']);
 });

@@ -2,11 +2,10 @@ import { chartActions } from '../../machines/chart.ts';
 import type { RaftContext } from '../../machines/raft/context.ts';
 import type { RaftEffect, RaftEvent } from '../../machines/raft/events.ts';
 import { raftMachine } from '../../machines/raft/raft.machine.ts';
-import { listStates } from '../../src/core/runtime/introspection/machines.ts';
+import { listOf, listStates } from '../../src/core/runtime/introspection/machines.ts';
 import {
   configOf,
   createMachineWithStepLimit,
-  listOf,
   type StateConfig,
   setTransitions,
   stateConfig,

@@ -91,7 +91,7 @@ export type Machine = {
     readonly actions: { readonly [name: string]: unknown };
     readonly guards: { readonly [name: string]: unknown };
   };
-  getTransitionData(snapshot: Snapshot, event: EventObject): readonly XStateTransition[];
+
   transition(snapshot: Snapshot, event: EventObject, scope: AnyActorScope): Snapshot;
 };
 
@@ -109,8 +109,11 @@ export const statesById = <Node = AnyStateNode>(machine: object): ReadonlyMap<st
   Object(machine).idMap;
 
 /** Lists the transitions of a state, including eventless ones. Their order is the same in every copy of a machine. */
-export function listTransitions({ transitions, always = [] }: StateNode): XStateTransition[] {
-  return [...transitions.values(), always].flat();
+export function listTransitions<T>(state: {
+  transitions: ReadonlyMap<string, readonly T[]>;
+  always?: readonly T[] | undefined;
+}): T[] {
+  return [...state.transitions.values(), state.always ?? []].flat();
 }
 
 /** Returns a snapshot's `historyValue` with `map` applied to each state that it remembers. */
@@ -178,11 +181,61 @@ export function resume(
       ...entry.filter((action) => Object(action).event?.type?.startsWith('xstate.after.')),
       ...invoke.map((one) => spawnChild(one.src, { ...one, syncSnapshot: Boolean(one.onSnapshot) } as never)),
     ]);
-  const once = Object.create(machine);
-  once.getTransitionData = () => delete once.getTransitionData && [{ source: machine.root, actions }];
+  const enter = () => machine.transition(snapshot, event, scope);
   return snapshot.status === 'active'
-    ? machine.transition({ ...snapshot, machine: once }, event, scope)
+    ? withSelected(machine, [{ source: machine.root, actions }], enter)
     : snapshot;
+}
+
+/** The transitions that a machine selects for an event. */
+export const selectTransitions = <Transition = XStateTransition>(
+  machine: object,
+  snapshot: object,
+  event: EventObject,
+): readonly Transition[] => Object(machine).getTransitionData(snapshot, event);
+
+/** Calls a function in which the machine selects these transitions for its first event. */
+export function withSelected<T>(machine: object, transitions: readonly object[], run: () => T): T {
+  // Deleting the override restores the method of XState's class.
+  const restore = () => delete Object(machine).getTransitionData;
+  Object(machine).getTransitionData = () => restore() && transitions;
+  try {
+    return run();
+  } finally {
+    restore();
+  }
+}
+
+/** The fields in which XState's built-in actions and guards keep their implementation. */
+export const BUILT_IN_FIELDS = ['resolve', 'retryResolve', 'execute', 'check'];
+
+export const isBuiltIn = (action: unknown): boolean => 'resolve' in Object(action);
+
+/** Returns the snapshot after a built-in action, the details for `execute` and `retryAction`, and the actions that it enqueues. */
+export const resolveAction = (
+  action: BuiltIn,
+  scope: AnyActorScope,
+  snapshot: Snapshot,
+  args: ActionArgs,
+  params: unknown,
+  internalQueue: EventObject[],
+  deferredActorIds: unknown,
+) => action.resolve(scope, snapshot, args, params, action, { internalQueue, deferredActorIds });
+
+/** Resolves an action again, once the actors that it may refer to have started. */
+export const retryAction = (action: BuiltIn, scope: AnyActorScope, snapshot: Snapshot, details: unknown) =>
+  action.retryResolve?.(scope, snapshot, details);
+
+/** A built-in action without an effect, which only calls `tell` with XState's queue of internal events. */
+export function tellingAction(
+  tell: (queue: readonly EventObject[]) => void,
+  onRetry?: () => void,
+): UserFunction {
+  const resolve: BuiltIn['resolve'] = (_scope, snapshot, _args, _params, _action, { internalQueue }) => {
+    tell(internalQueue);
+    return [snapshot, undefined, undefined];
+  };
+  return Object.assign(() => {}, { resolve }, onRetry && { retryResolve: onRetry });
 }
 
 /** Returns a built-in action, such as an `assign`, that also shows the executor a name and its parameters. */

@@ -3,7 +3,7 @@ import { Option } from 'commander';
 import { MODES } from '../../../machines/conflict-store/operations.ts';
 import { hasLog } from '../../../machines/workloads.ts';
 import type { ProtocolDefinition } from '../../core/maelstrom/protocol/definition.ts';
-import { countMembers } from '../../core/maelstrom/protocol/roles.ts';
+import { countMembers, nameNodes } from '../../core/maelstrom/protocol/roles.ts';
 import { SERVICE_NAMES } from '../../core/trace/format.ts';
 import { concurrencyOption, numberOption, oneOf, refuseOption, UsageError } from '../../core/util/usage.ts';
 import { decodeText, NotUtf8Error } from '../../core/util/utf8.ts';
@@ -224,7 +224,7 @@ function selectWorkloads(given: TestArguments, protocol: ProtocolDefinition | un
 
 /** Unused names for nodes. */
 function freshNames(nodes: readonly string[], count: number): string[] {
-  const all = Array.from({ length: nodes.length + count }, (_, index) => `n${index + 1}`);
+  const all = nameNodes(nodes.length + count);
   return all.filter((name) => !nodes.includes(name)).slice(0, count);
 }
 

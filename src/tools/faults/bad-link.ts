@@ -1,4 +1,5 @@
 import type { Fault } from './fault.ts';
+import { linksBetween } from './partition.ts';
 
 /** One link between two nodes is worse than the others. */
 export const badLink: Fault<'slow' | 'lossy' | null> = {
@@ -15,10 +16,7 @@ export const badLink: Fault<'slow' | 'lossy' | null> = {
     if (a === undefined || b === undefined) return null;
     const isSlow = kind === 'slow' || (kind === null && prng.chance(0.5));
     const delayMs = isSlow ? Math.round(prng.between(50, 400)) : 0;
-    const undo = disturb(isSlow ? { delayMs } : { loss: 0.5 }, [
-      [a, b],
-      [b, a],
-    ]);
+    const undo = disturb(isSlow ? { delayMs } : { loss: 0.5 }, linksBetween([a], [b]));
     const text = isSlow ? `messages take ${delayMs} ms longer` : 'half of the messages are lost';
     return { nodes: [a, b].sort(), text, lastsMs: [1000, 10_000], end: undo };
   },

@@ -1,4 +1,6 @@
-import type { DirectedLink, DiskCopy, Fault, FaultyCluster, FaultyNode, InjectedFault } from './fault.ts';
+import type { DiskCopy, Fault, FaultyCluster, FaultyNode, InjectedFault } from './fault.ts';
+import { restart } from './kill.ts';
+import { isolate } from './partition.ts';
 
 /**
  * An operator's mistakes that no replication can make up for. A run with one of them may lose writes or stop, so it has
@@ -70,25 +72,12 @@ function replaceDisks(
   const crashed = isOutage ? away.filter(({ isDown }) => !isDown) : [];
   const reconnect = isolate(cluster, away);
   for (const node of [...nodes, ...crashed]) if (!node.isDown) cluster.crash(node, 'lost');
-  for (const node of nodes) {
-    node.replaceDisk(records);
-    cluster.start(node);
-  }
+  for (const node of nodes) restart(cluster, node, records);
   const end = () => {
     reconnect();
     for (const node of crashed) cluster.start(node);
   };
   return { nodes: nodes.map(({ name }) => name), text, lastsMs: [500, 3000], end };
-}
-
-/** Cuts the links between a group and all other nodes. @returns a function that undoes it */
-function isolate({ nodes, cut }: FaultyCluster, group: readonly FaultyNode[]): () => void {
-  const crosses = (src: FaultyNode, dest: FaultyNode) => group.includes(src) !== group.includes(dest);
-  return cut(
-    nodes.flatMap((src) =>
-      nodes.filter((dest) => crosses(src, dest)).map((dest): DirectedLink => [src.name, dest.name]),
-    ),
-  );
 }
 
 export const DATA_LOSS_FAULTS: readonly Fault[] = [oldDisk, lostMajority];

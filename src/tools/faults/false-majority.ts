@@ -1,4 +1,6 @@
-import type { DirectedLink, Fault, FaultyCluster, FaultyNode, InjectedFault } from './fault.ts';
+import type { Fault, FaultyCluster, FaultyNode, InjectedFault } from './fault.ts';
+import { restart } from './kill.ts';
+import { isolate } from './partition.ts';
 
 /**
  * A leader is paused and cut off, so the others elect a successor. One of these voters then loses its disk, and reaches
@@ -56,9 +58,7 @@ function beginPhases(
     reconnect = isolate(cluster, [victim, ...minority]);
     // The leader must not learn of the loss before the read.
     unmute = cluster.cut([[victim.name, leader.name]]);
-    if (!victim.isDown) cluster.crash(victim, 'lost');
-    victim.replaceDisk([]);
-    cluster.start(victim);
+    restart(cluster, victim, []);
     resume();
     const text = `returns with an empty disk, and hears the old leader ${leader.name}`;
     return { nodes: [victim.name], text, lastsMs: [100, 300], end, next: readAtVictim };
@@ -77,13 +77,4 @@ function beginPhases(
     end,
     next: writeAtVictim,
   };
-}
-
-/** Cuts all links between these nodes and the others. @returns a function that undoes it */
-export function isolate({ nodes, cut }: FaultyCluster, side: readonly FaultyNode[]): () => void {
-  const links: DirectedLink[] = [];
-  for (const { name } of side) {
-    for (const other of nodes) if (!side.includes(other)) links.push([name, other.name], [other.name, name]);
-  }
-  return cut(links);
 }

@@ -1,4 +1,4 @@
-import type { Fault, FaultyCluster, FaultyNode, InjectedFault, WriteOutcome } from './fault.ts';
+import type { DiskCopy, Fault, FaultyCluster, FaultyNode, InjectedFault, WriteOutcome } from './fault.ts';
 
 /** The explanation of `torn` in the help. */
 export const TORN = 'an unfinished write is partially persisted';
@@ -62,8 +62,9 @@ export function killed(
   };
 }
 
-/** Restarts a node from its disk. If it runs, it crashes first. */
-export function restart(cluster: FaultyCluster, node: FaultyNode): void {
+/** Restarts a node from its disk, or from one with these records. If it runs, it crashes first. */
+export function restart(cluster: FaultyCluster, node: FaultyNode, disk?: DiskCopy): void {
   if (!node.isDown) cluster.crash(node, 'lost');
+  if (disk !== undefined) node.replaceDisk(disk);
   cluster.start(node);
 }

@@ -1,5 +1,5 @@
-import { isolate } from './false-majority.ts';
 import type { Fault, FaultyCluster, FaultyNode, InjectedFault } from './fault.ts';
+import { isolate } from './partition.ts';
 
 /** More than one small message holds. So a follower can acknowledge old entries without the new leader's first one. */
 const STRANDED_WRITES = 12;

@@ -1,4 +1,5 @@
-import type { DiskCopy, Fault, FaultyCluster, FaultyNode, InjectedFault } from './fault.ts';
+import type { Fault, FaultyCluster, FaultyNode, InjectedFault } from './fault.ts';
+import { restart } from './kill.ts';
 
 /** The documented procedures of an operator of the conflict store (docs/conflict-store.md). */
 
@@ -19,7 +20,7 @@ function replaceNext(cluster: FaultyCluster, remaining: readonly FaultyNode[]): 
   const [node, ...later] = remaining;
   if (node === undefined) return { nodes: [], text: 'all nodes are replaced' };
   const isDue = cluster.mayMaintain?.() === true;
-  if (isDue) restartWith(cluster, node, []);
+  if (isDue) restart(cluster, node, []);
   return {
     nodes: [node.name],
     text: isDue ? 'restarts with an empty disk' : 'is replaced when all nodes are ready',
@@ -42,15 +43,9 @@ export const rollback: Fault<null> = {
     if (node === null || !node.isRunning) return null;
     const snapshot = node.drive.copy();
     const end = () => {
-      if (cluster.mayMaintain?.()) restartWith(cluster, node, snapshot);
+      if (cluster.mayMaintain?.()) restart(cluster, node, snapshot);
     };
     const text = 'returns to a snapshot of its disk, if all nodes are ready then';
     return { nodes: [node.name], text, lastsMs: [100, 5000], end };
   },
 };
-
-function restartWith(cluster: FaultyCluster, node: FaultyNode, disk: DiskCopy): void {
-  cluster.crash(node, 'lost');
-  node.replaceDisk(disk);
-  cluster.start(node);
-}

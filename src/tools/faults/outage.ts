@@ -1,9 +1,9 @@
 import type { ProtocolDefinition } from '../../core/maelstrom/protocol/definition.ts';
 import { assignRoles, roleOf, type Tolerance } from '../../core/maelstrom/protocol/roles.ts';
 import { Prng } from '../../core/util/prng.ts';
-import type { DirectedLink, FaultyCluster } from './fault.ts';
+import type { FaultyCluster } from './fault.ts';
 import { kill, killForGood } from './kill.ts';
-import { partition } from './partition.ts';
+import { linksBetween, partition } from './partition.ts';
 import { pause } from './pause.ts';
 import type { FaultScheduler } from './scheduler.ts';
 
@@ -126,13 +126,4 @@ export class Outage {
       end: cluster.cut(linksBetween([name], others)),
     };
   }
-}
-
-function linksBetween(here: readonly string[], there: readonly string[]): DirectedLink[] {
-  return here.flatMap((a) =>
-    there.flatMap((b): DirectedLink[] => [
-      [a, b],
-      [b, a],
-    ]),
-  );
 }

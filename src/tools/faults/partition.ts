@@ -1,4 +1,4 @@
-import type { DirectedLink, Fault } from './fault.ts';
+import type { DirectedLink, Fault, FaultyCluster, FaultyNode } from './fault.ts';
 
 /** Links between nodes are cut. */
 export const partition: Fault<'one-way' | 'leader' | null> = {
@@ -52,3 +52,19 @@ export const partition: Fault<'one-way' | 'leader' | null> = {
     };
   },
 };
+
+/** Both directions of each link between two groups. */
+export function linksBetween(here: readonly string[], there: readonly string[]): DirectedLink[] {
+  return here.flatMap((a) =>
+    there.flatMap((b): DirectedLink[] => [
+      [a, b],
+      [b, a],
+    ]),
+  );
+}
+
+/** Cuts all links between these nodes and the others. @returns a function that undoes it */
+export function isolate({ nodes, cut }: FaultyCluster, side: readonly FaultyNode[]): () => void {
+  const namesOf = (group: readonly FaultyNode[]) => group.map(({ name }) => name);
+  return cut(linksBetween(namesOf(side), namesOf(nodes.filter((node) => !side.includes(node)))));
+}

@@ -1,7 +1,7 @@
 const CHUNK_BITS = 10;
 const CHUNK_LENGTH = 1 << CHUNK_BITS;
 
-type Numbers = Uint8Array | Int32Array | Float64Array;
+type Numbers = Uint8Array | Uint16Array | Int32Array | Float64Array;
 
 /**
  * A growing list of numbers, outside the heap of the garbage collector. It grows by chunks, so it never copies.

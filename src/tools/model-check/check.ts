@@ -65,13 +65,13 @@ export function check(subject: Model | ProtocolDefinition, options = {}): CheckR
 }
 
 function checkModel(model: Model, options: SearchOptions): CheckResult {
-  const found = new Search(model, options).run();
-  const { violation, never, unexercised, complete, ...progress } = found;
-  const result = { ...progress, complete, unexercised, violation, cycle: null };
+  const { never, ...found } = new Search(model, options).run();
+  const { violation, unexercised: _, complete, ...progress } = found;
+  const result = { ...found, cycle: null };
   if (violation !== null) return { ...result, verdict: 'violated', property: violation.property };
   if (!complete) return { ...result, verdict: 'unknown', property: null };
   if (never[0] !== undefined) return { ...result, verdict: 'violated', property: never[0] };
-  let isLivenessComplete = true;
+
   for (const property of model.properties.filter(({ kind }) => kind === 'eventually')) {
     const maxStates = Math.min(options.maxStates ?? MAX_LIVENESS_STATES, MAX_LIVENESS_STATES);
     const liveness = searchLiveness(
@@ -84,12 +84,7 @@ function checkModel(model: Model, options: SearchOptions): CheckResult {
       const { cycle, ...rest } = liveness.violation;
       return { ...result, verdict: 'violated', property: property.name, violation: rest, cycle };
     }
-    isLivenessComplete &&= liveness.complete;
+    result.complete &&= liveness.complete;
   }
-  return {
-    ...result,
-    complete: isLivenessComplete,
-    verdict: isLivenessComplete ? 'holds' : 'unknown',
-    property: null,
-  };
+  return { ...result, verdict: result.complete ? 'holds' : 'unknown', property: null };
 }

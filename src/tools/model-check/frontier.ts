@@ -35,38 +35,3 @@ export class Frontier {
     return block === undefined ? null : { block, end };
   }
 }
-
-const LINKS_PER_BLOCK = 1 << 16;
-
-/**
- * Records how each state was first reached, so that a trace can be rebuilt: its parent state, and the step from there.
- * That takes 6 bytes per state.
- */
-export class ParentLinks {
-  readonly #parents: Uint32Array[] = [];
-  readonly #steps: Uint16Array[] = [];
-  #size = 0;
-
-  add(parent: number, step: number): void {
-    const index = this.#size % LINKS_PER_BLOCK;
-    if (index === 0) {
-      this.#parents.push(new Uint32Array(LINKS_PER_BLOCK));
-      this.#steps.push(new Uint16Array(LINKS_PER_BLOCK));
-    }
-    const last = this.#parents.length - 1;
-    this.#parents[last]![index] = parent;
-    this.#steps[last]![index] = step;
-    this.#size += 1;
-  }
-
-  /** The steps from the first state to the state with this number. */
-  stepsTo(state: number): readonly number[] {
-    const steps: number[] = [];
-    for (let current = state; current > 0; ) {
-      const blockIndex = Math.floor(current / LINKS_PER_BLOCK);
-      steps.push(this.#steps[blockIndex]![current % LINKS_PER_BLOCK]!);
-      current = this.#parents[blockIndex]![current % LINKS_PER_BLOCK]!;
-    }
-    return steps.reverse();
-  }
-}

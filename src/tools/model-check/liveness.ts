@@ -49,15 +49,14 @@ const CUTOFF_CHECK_INTERVAL = 1 << 10;
 
 class LivenessGraph<L, E, S> {
   readonly #model: Model<L, E, S>;
-  readonly #isRepeatable: Model<L, E, S>['isRepeatable'];
+
   readonly #property: Property<L, S, E>;
   readonly #transitions: TransitionCache<L, E, S>;
   readonly #nodes: GraphNode[] = [];
   readonly #ids = new Map<string, number>();
 
   constructor(model: Model<L, E, S>, property: Property<L, S, E>) {
-    this.#model = { ...model, isRepeatable: () => false };
-    this.#isRepeatable = model.isRepeatable;
+    this.#model = model;
     this.#property = property;
     this.#transitions = new TransitionCache(this.#model, model.symmetries.slice(0, 1));
   }
@@ -104,7 +103,7 @@ class LivenessGraph<L, E, S> {
    * it gets a response would have endless states.
    */
   #isMerged(message: number): boolean {
-    return this.#isRepeatable(this.#transitions.events.values[message]!.event);
+    return this.#transitions.isRepeatable[message]!;
   }
 
   #edgesOf(from: number, { locals, shared, messages }: State): readonly Edge[] {
@@ -148,16 +147,11 @@ class LivenessGraph<L, E, S> {
    */
   #hasFairRun(component: readonly number[]): boolean {
     const inside = new Set(component);
-    let alwaysEnabled: ReadonlySet<number> | null = null;
-    const taken = new Set<number>();
-    for (const id of component) {
-      const { edges } = this.#nodes[id]!;
-      const fair = new Set(edges.filter(({ isFair }) => isFair).map(({ event }) => event));
-      alwaysEnabled =
-        alwaysEnabled === null ? fair : new Set([...fair].filter((event) => alwaysEnabled!.has(event)));
-      for (const { event, to } of edges) if (inside.has(to)) taken.add(event);
-    }
-    return [...(alwaysEnabled ?? [])].every((event) => taken.has(event));
+    const edges = component.map((id) => this.#nodes[id]!.edges);
+    const taken = new Set(edges.flat().flatMap(({ event, to }) => (inside.has(to) ? event : [])));
+    const isAlwaysEnabled = (event: number) =>
+      edges.every((own) => own.some((edge) => edge.isFair && edge.event === event));
+    return edges[0]!.every(({ event }) => taken.has(event) || !isAlwaysEnabled(event));
   }
 
   #findComponents(): readonly (readonly number[])[] {

@@ -1,8 +1,6 @@
 import { stateText } from '../../core/runtime/plain-data.ts';
 import { UsageError } from '../../core/util/usage.ts';
 
-export { stateText };
-
 /** What an event does to an actor. */
 export type EventOutcome<L, E> = {
   /** The actor's next state; the same object if nothing changed. */
@@ -12,6 +10,14 @@ export type EventOutcome<L, E> = {
   /** What happened, for `Model.record`; null for nothing. */
   readonly note: unknown;
 };
+
+export function createOutcome<L, E>(
+  local: L,
+  sent: readonly Sent<E>[] = [],
+  note: unknown = null,
+): EventOutcome<L, E> {
+  return { local, sent, note };
+}
 
 export type Sent<E> = { readonly to: string; readonly event: E };
 

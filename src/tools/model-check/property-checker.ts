@@ -41,13 +41,11 @@ export class PropertyChecker<L, E, S> {
     if (!this.#isNew(record)) return null;
     const world = this.worldOf(record);
     this.#goals = this.#goals.filter(({ holds }) => !holds(world));
-    return this.#always.find(({ holds }) => !holds(world))?.name ?? null;
+    return this.findBroken(world);
   }
 
-  /** Returns the name of the violated property, for a record that is known to violate one. */
-  nameViolation(record: StateRecord): string {
-    const world = this.worldOf(record);
-    return this.#always.find(({ holds }) => !holds(world))?.name ?? 'a property';
+  findBroken(world: World<L, S, E>): string | null {
+    return this.#always.find(({ holds }) => !holds(world))?.name ?? null;
   }
 
   #isNew(record: StateRecord): boolean {
@@ -61,18 +59,15 @@ export class PropertyChecker<L, E, S> {
       a = (a + locals.hashes[row]!) | 0;
       b = (b + locals.hashes[row + 1]!) | 0;
     }
-    if (this.#seen.get(a, b) >= 0) return false;
-    this.#seen.add(a, b, 0);
-    return true;
+    return this.#seen.addNew(a, b);
   }
 
   worldOf(record: StateRecord): World<L, S, E> {
     const { locals, shared, events } = this.#transitions;
     const ids = record.copyMessages();
     const actors: { [name: string]: L } = {};
-    for (const [index, name] of this.#names.entries()) {
+    for (const [index, name] of this.#names.entries())
       actors[name] = locals.values[record.actorState(index)]!;
-    }
     const readMessages = () => {
       this.#readsMessages = true;
       return Array.from(ids, (id) => events.values[id]!);

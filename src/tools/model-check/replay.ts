@@ -1,18 +1,12 @@
 import type { ProtocolDefinition } from '../../core/maelstrom/protocol/definition.ts';
 import { isUsageError } from '../../core/util/usage.ts';
 import { hasSameHash } from '../search/digest.ts';
-import type { EventOutcome, Model, Sent } from './model.ts';
+import type { EventOutcome, Model, Sent, World } from './model.ts';
 import { type ProtocolBounds, ProtocolCheck } from './protocol/check.ts';
 import type { ProtocolStep } from './protocol/counterexample.ts';
 
 /** A step of a trace: an actor gets an event. */
 export type ReplayStep = { readonly actor: string; readonly event: unknown };
-
-type State<L, E, S> = {
-  readonly actors: { readonly [name: string]: L };
-  readonly shared: S;
-  readonly messages: readonly Sent<E>[];
-};
 
 /**
  * Replays a trace that `check` found, for use as a regression test.
@@ -42,8 +36,8 @@ export function replay<L, E, S>(
   return null;
 }
 
-function firstState<L, E, S>(model: Model<L, E, S>): State<L, E, S> {
-  let state: State<L, E, S> = { actors: {}, shared: model.shared, messages: [] };
+function firstState<L, E, S>(model: Model<L, E, S>): World<L, S, E> {
+  let state: World<L, S, E> = { actors: {}, shared: model.shared, messages: [] };
   for (const actor of model.actors)
     state = withOutcome(model, state, actor, model.start(actor), state.messages);
   return state;
@@ -51,13 +45,13 @@ function firstState<L, E, S>(model: Model<L, E, S>): State<L, E, S> {
 
 function statesAfter<L, E, S>(
   model: Model<L, E, S>,
-  state: State<L, E, S>,
+  state: World<L, S, E>,
   actor: string,
   event: unknown,
-): State<L, E, S>[] {
+): World<L, S, E>[] {
   const local = state.actors[actor]!;
   const isRequestedStep = (one: Sent<E>) => one.to === actor && hasSameHash(one.event, event);
-  const applyEvent = (found: E, from: State<L, E, S>, messages = from.messages) =>
+  const applyEvent = (found: E, from: World<L, S, E>, messages = from.messages) =>
     model.step(actor, local, found).map((outcome) => withOutcome(model, from, actor, outcome, messages));
   const message = state.messages.find(isRequestedStep);
   if (message !== undefined) {
@@ -76,11 +70,11 @@ function statesAfter<L, E, S>(
 
 function withOutcome<L, E, S>(
   model: Model<L, E, S>,
-  { actors, shared }: State<L, E, S>,
+  { actors, shared }: World<L, S, E>,
   actor: string,
   { local, sent, note }: EventOutcome<L, E>,
   messages: readonly Sent<E>[],
-): State<L, E, S> {
+): World<L, S, E> {
   return {
     actors: { ...actors, [actor]: local },
     shared: note === null ? shared : model.record(shared, actor, note),

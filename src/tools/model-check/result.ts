@@ -43,14 +43,12 @@ export type Violation<L = unknown, S = unknown, E = unknown> = {
   readonly trace: readonly TraceStep<L, S, E>[];
 };
 
-export type Found<L = unknown, S = unknown, E = unknown> = Progress & {
-  /** Whether every reachable state was explored. */
-  readonly complete: boolean;
-  readonly violation: Violation<L, S, E> | null;
+export type Found<L = unknown, S = unknown, E = unknown> = Omit<
+  CheckResult<L, S, E>,
+  'verdict' | 'property' | 'cycle'
+> & {
   /** Properties of the kind `sometimes` that held in no state. */
   readonly never: readonly string[];
-  /** Properties whose witness held in no state. */
-  readonly unexercised: readonly string[];
 };
 
 /** The result of a check. */

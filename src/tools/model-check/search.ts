@@ -1,6 +1,7 @@
 import { isMemoryNearlyFull, residentBytes } from '../../core/host/memory.ts';
+import { Column } from '../histories/column.ts';
 import { Fingerprint } from './fingerprint.ts';
-import { Frontier, ParentLinks } from './frontier.ts';
+import { Frontier } from './frontier.ts';
 import type { Model } from './model.ts';
 import { PropertyChecker } from './property-checker.ts';
 import { type ImmediateResponse, MAX_RESPONSES, Responder } from './responses.ts';
@@ -42,7 +43,9 @@ export class Search<L, E, S> {
   readonly #visited = new VisitedStates();
   readonly #checker: PropertyChecker<L, E, S>;
   #nextLevel = new Frontier();
-  readonly #parents = new ParentLinks();
+  /** How each state was first reached, for its trace: the parent state, and the code of the step from there. */
+  readonly #parents = new Column();
+  readonly #stepCodes = new Column(Uint16Array);
   #steps = 0;
   #depth = 0;
   /** The record whose steps are taken now, and its fingerprint under each symmetry. */
@@ -55,7 +58,8 @@ export class Search<L, E, S> {
   /** While a trace is built, the code of the step to replay, and then its result. The code is -1 during the search. */
   #replayStep = -1;
   #replayedStep: ReplayedStep | null = null;
-  #failure: { readonly steps: readonly number[] } | null = null;
+  /** The codes of the steps to a violation. */
+  #failure: readonly number[] | null = null;
   #isCutOff = false;
   /** The number of states that have been expanded, which is also the number of the current state. */
   #expanded = 0;
@@ -89,7 +93,7 @@ export class Search<L, E, S> {
     return {
       ...progress,
       complete: this.#failure === null && progress.open === 0,
-      violation: this.#failure && this.#buildTrace(first, this.#failure.steps),
+      violation: this.#failure && this.#buildTrace(first, this.#failure),
       ...this.#checker.listMissed(),
     };
   }
@@ -134,8 +138,9 @@ export class Search<L, E, S> {
     this.#computeFingerprints(record);
     record.finish(this.#fingerprint.findCanonicalSymmetry());
     this.#visited.visit(this.#fingerprint.words, record.symmetry, ALL_AWAKE);
-    this.#parents.add(0, 0);
-    if (this.#checker.findViolation(record) !== null) this.#failure = { steps: [] };
+    this.#parents.push(0);
+    this.#stepCodes.push(0);
+    if (this.#checker.findViolation(record) !== null) this.#failure = [];
     this.#nextLevel.commit(record.length);
     return { record: record.copy(), responses };
   }
@@ -193,33 +198,20 @@ export class Search<L, E, S> {
       const local = record.actorState(actor);
       const isAsleep = ((flags >>> permutation[actor]!) & 1) === 0;
       for (const event of this.#transitions.timeoutsOf(actor, local)) {
-        if (!(isAsleep && !isTouched)) {
-          this.#takeAll(
-            this.#transitions.transitionsOf(actor, local, event),
-            actor,
-            event,
-            shared,
-            TIMEOUT,
-            isAsleep,
-            stepCode,
-          );
-        }
+        if (isTouched || !isAsleep) this.#takeAll(actor, event, shared, TIMEOUT, isAsleep, stepCode);
         stepCode += MAX_OUTCOMES;
       }
     }
     for (const { event, shared: after } of this.#transitions.externalEventsOf(shared)) {
       const actor = this.#transitions.receivers[event]!;
-      if (isTouched || ((flags >>> permutation[actor]!) & 1) === 1) {
-        const transitions = this.#transitions.transitionsOf(actor, record.actorState(actor), event);
-        this.#takeAll(transitions, actor, event, after, EXTERNAL, false, stepCode);
-      }
+      if (isTouched || ((flags >>> permutation[actor]!) & 1) === 1)
+        this.#takeAll(actor, event, after, EXTERNAL, false, stepCode);
       stepCode += MAX_OUTCOMES;
     }
   }
 
   /** @param isAsleep whether only the outcomes that touch the shared state are needed */
   #takeAll(
-    transitions: readonly CachedTransition[],
     actor: number,
     event: number,
     shared: number,
@@ -227,6 +219,7 @@ export class Search<L, E, S> {
     isAsleep: boolean,
     stepCode: number,
   ): void {
+    const transitions = this.#transitions.transitionsOf(actor, this.#current.actorState(actor), event);
     for (let i = 0; i < transitions.length; i += 1) {
       const transition = transitions[i]!;
       if (!isAsleep || transition.note !== 0)
@@ -300,13 +293,16 @@ export class Search<L, E, S> {
     const flags = flagsAfterStep(asleep, this.#actorPermutations[symmetry]!, isTouched, this.#depth + 1);
     if (!this.#visited.visit(fingerprint.words, symmetry, flags)) return;
     this.#nextLevel.commit(successor.length);
-    this.#parents.add(this.#expanded, stepCode);
+    this.#parents.push(this.#expanded);
+    this.#stepCodes.push(stepCode);
     if (this.#checker.findViolation(successor) !== null) this.#fail(stepCode);
   }
 
   /** A step from the current state leads to a violation. */
   #fail(step: number): void {
-    this.#failure ??= { steps: [...this.#parents.stepsTo(this.#expanded), step] };
+    const steps = [step];
+    for (let at = this.#expanded; at > 0; at = this.#parents.get(at)) steps.push(this.#stepCodes.get(at));
+    this.#failure ??= steps.reverse();
   }
 
   /** Repeats the steps that lead to a violation. */
@@ -320,7 +316,8 @@ export class Search<L, E, S> {
       record = this.#replayedStep!.record;
     }
     return {
-      property: taken.at(-1)?.error ?? this.#checker.nameViolation(record),
+      property:
+        taken.at(-1)?.error ?? this.#checker.findBroken(this.#checker.worldOf(record)) ?? 'a property',
       start: this.#checker.worldOf(first.record),
       trace: toTraceSteps(first, taken, this.#transitions, this.#checker),
     };

@@ -1,5 +1,5 @@
 /** The fraction of the slots that may be used before a table grows. */
-const MAX_LOAD_FACTOR = 0.72;
+export const MAX_LOAD_FACTOR = 0.72;
 const INITIAL_CAPACITY = 1024;
 
 /** Spreads two words over the slots of a table. */
@@ -36,6 +36,13 @@ export class PairMap {
     this.#size += 1;
   }
 
+  /** Adds a pair unless the map has it. Returns whether it was new. */
+  addNew(a: number, b: number): boolean {
+    if (this.get(a, b) >= 0) return false;
+    this.add(a, b, 0);
+    return true;
+  }
+
   #put(a: number, b: number, stored: number): void {
     let slot = slotOf(a, b, this.#mask);
     while (this.#slots[slot * 3 + 2] !== 0) slot = (slot + 1) & this.#mask;
@@ -52,4 +59,11 @@ export class PairMap {
       if (old[offset + 2] !== 0) this.#put(old[offset]!, old[offset + 1]!, old[offset + 2]!);
     }
   }
+}
+
+/** A copy with room for twice the needed length. */
+export function enlarge(words: Int32Array, neededLength: number): Int32Array<ArrayBuffer> {
+  const larger = new Int32Array(2 * neededLength);
+  larger.set(words);
+  return larger;
 }

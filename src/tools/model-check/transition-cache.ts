@@ -2,7 +2,7 @@ import { isUsageError, UsageError } from '../../core/util/usage.ts';
 import { hashWith } from '../search/digest.ts';
 import type { EventOutcome, Model, Sent } from './model.ts';
 import { rename } from './model.ts';
-import { PairMap } from './tables.ts';
+import { enlarge, PairMap } from './tables.ts';
 
 /** Assigns an id to each distinct value, and stores its hash under each symmetry. */
 class Interner<T> {
@@ -26,11 +26,7 @@ class Interner<T> {
     if (cached >= 0) return cached;
     const id = this.values.length;
     const index = id * this.width;
-    if (index + this.width > this.hashes.length) {
-      const grown = new Int32Array(this.hashes.length * 2);
-      grown.set(this.hashes);
-      this.hashes = grown;
-    }
+    if (index + this.width > this.hashes.length) this.hashes = enlarge(this.hashes, index + this.width);
     for (const [i, names] of this.#symmetries.entries()) {
       const { a, b } =
         i === 0 ? own : hashWith((digest) => digest.plain(data, (text) => rename(names, text)));

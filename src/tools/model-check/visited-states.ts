@@ -1,7 +1,5 @@
-import { slotOf } from './tables.ts';
+import { MAX_LOAD_FACTOR, slotOf } from './tables.ts';
 
-/** The fraction of the slots that may be used before the table grows. It keeps the probe sequences short. */
-const MAX_LOAD_FACTOR = 0.72;
 const INITIAL_CAPACITY = 1 << 16;
 
 /*

@@ -1,10 +1,11 @@
 import { stateText } from '../../core/runtime/plain-data.ts';
 import { innerFrames, truncated } from '../../core/util/format.ts';
+import { formatKey } from '../../core/util/javascript.ts';
 import { inWords } from '../../core/util/usage.ts';
 import { dataText, isExample, listUnusedExamples } from './events.ts';
 import type { Exploration } from './exploration.ts';
 import { listWaits, nameOf } from './found-path.ts';
-import { type Gaps, toKey } from './gaps.ts';
+import type { Gaps } from './gaps.ts';
 import { isOpen } from './runner.ts';
 import { type Failure, MAX_TIMERS_PER_EVENT, type Search } from './search.ts';
 
@@ -121,6 +122,6 @@ function formatBounds(maxValues: { readonly [field: string]: number }): string[]
 }
 
 function formatMaxValues(bounds: { readonly [field: string]: number }): string {
-  const fields = Object.entries(bounds).map(([field, bound]) => `${toKey(field)}: ${bound}`);
+  const fields = Object.entries(bounds).map(([field, bound]) => `${formatKey(field)}: ${bound}`);
   return `maxValues: { ${fields.join(', ')} }`;
 }

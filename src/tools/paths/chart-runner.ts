@@ -10,13 +10,12 @@ import {
   fromPromise,
 } from 'xstate';
 import { guardText } from '../../core/runtime/introspection/labels.ts';
-import { listStates } from '../../core/runtime/introspection/machines.ts';
+import { listOf, listStates } from '../../core/runtime/introspection/machines.ts';
 import { detectInvocationKind } from '../../core/xstate/invocation-kind.ts';
 import { activeNodes } from '../../core/xstate/layout.ts';
 import {
   configOf,
   createMachineFromConfig,
-  listOf,
   ROUTE,
   setTransitions,
   stateConfig,
@@ -24,14 +23,20 @@ import {
 } from './config.ts';
 import { eventsIn, hasResult } from './events.ts';
 import { trackMissing, watchFields } from './missing.ts';
-import type { PartialModel } from './model.ts';
+import type { AnyModel } from './model.ts';
 import { isChoice, type NamedTransition, transitionsOf, typeName } from './names.ts';
 import { createRecorder } from './recorder.ts';
-import { createTrace, type Outcome, occasionOf, type Runner, type Trigger, tryStep } from './runner.ts';
+import {
+  createTrace,
+  type Outcome,
+  occasionOf,
+  type Runner,
+  type Trigger,
+  traceInto,
+  tryStep,
+} from './runner.ts';
 
 /** Steps a chart without its data. No function of the machine runs, and each guard may go either way. */
-
-type AnyModel = PartialModel<AnyStateMachine>;
 
 /** A step tries every chain of up to so many true guards. A longer chain must end with a guard that has never held. */
 const MAX_CHAIN = 3;
@@ -93,21 +98,11 @@ export function createChartRunner(model: AnyModel): Runner {
     return holds;
   }
 
-  const recorder = createRecorder(
-    machine,
-    {
-      onMicrostep(taken, activeStates) {
-        trace.taken.push(...taken);
-        trace.microsteps.push(activeStates);
-      },
-      onGuard(transition, actual) {
-        const result = actual && (!needsData(machine, transition) || assume(transition));
-        if (!result) trace.refused.push(transition);
-        return result;
-      },
-    },
-    withoutData(machine),
+  const listener = traceInto(
+    () => trace,
+    (transition, actual) => actual && (!needsData(machine, transition) || assume(transition)),
   );
+  const recorder = createRecorder(machine, listener, withoutData(machine));
 
   /** Takes a step in which only the chain of guards holds, and then with each guard that this chain leads to. */
   function explore(trigger: Trigger, chain: readonly string[], earlier: ReadonlyMap<string, number>) {

@@ -1,6 +1,8 @@
 import type { AnyActor, AnyActorLogic, AnyEventObject, AnyMachineSnapshot } from 'xstate';
-import { lacksId, snapshotOf } from '../../core/xstate/actors.ts';
-import { activeNodes } from '../../core/xstate/layout.ts';
+import { isNamed } from '../../core/runtime/introspection/machines.ts';
+import { lacksId, parentOf, snapshotOf } from '../../core/xstate/actors.ts';
+import { activeNodes, statesById } from '../../core/xstate/layout.ts';
+import { stateName } from './names.ts';
 import { pendingOf } from './pending.ts';
 
 /** An invoked or spawned actor. `name` is that of its logic in `setup`, or else its id. */
@@ -52,6 +54,14 @@ export function isActive(actor: AnyActor): boolean {
 export function toChild(actor: AnyActor): Child {
   const { id, src, logic } = actor;
   return { id, name: toName(src, lacksId(actor) ? ANONYMOUS : id), logic: Object.getPrototypeOf(logic) };
+}
+
+/** A child machine in the name of a path. XState's own id of an invocation, such as `0.(machine).waiting`, says little. */
+export function describeChild(actor: AnyActor): string {
+  const { name } = toChild(actor);
+  const invoker = statesById(parentOf(actor)!.logic).get(/^\d+\.(.*)$/s.exec(name)?.[1] ?? '');
+  if (invoker === undefined) return name;
+  return isNamed(actor.logic) ? actor.logic.id : `child of ${stateName(invoker)}`;
 }
 
 /** Only machines and reducers run. A logic that copies the fields of a machine may have side effects. */

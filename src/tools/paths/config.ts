@@ -1,4 +1,5 @@
 import { type AnyStateMachine, type AnyStateNode, createMachine } from 'xstate';
+import { listOf } from '../../core/runtime/introspection/machines.ts';
 
 /** Reads and changes the configs of charts as plain data, to build mutants. All changes are made to copies. */
 
@@ -89,11 +90,6 @@ function placeOf(
   if (field !== undefined && Object(invoked)[field] !== undefined) return [invoked as Fields, field];
   state.on = { ...state.on };
   return [state.on, event];
-}
-
-/** Turns a config value into a list: XState allows one value, a list, or nothing. */
-export function listOf(written: unknown): readonly unknown[] {
-  return Array.isArray(written) ? written : written === undefined ? [] : [written];
 }
 
 /** Replaces the transitions for an event. An empty list removes them. */

@@ -11,10 +11,10 @@ import { listStates } from '../../core/runtime/introspection/machines.ts';
 import { truncated } from '../../core/util/format.ts';
 import { detectInvocationKind } from '../../core/xstate/invocation-kind.ts';
 import { activeNodes } from '../../core/xstate/layout.ts';
-import { type Child, isStub, listActors, listAwaited, listChildren } from './children.ts';
+import { type Child, describeChild, isStub, listActors, listAwaited, listChildren } from './children.ts';
 import { ROUTE } from './config.ts';
 import { describeFieldsOf, describeMissingResult, watchFields } from './missing.ts';
-import type { PartialModel } from './model.ts';
+import type { AnyModel, PartialModel } from './model.ts';
 import { stateName } from './names.ts';
 import { createTimerEvent, endedChildOf, pendingOf, timerOf } from './pending.ts';
 
@@ -103,7 +103,7 @@ function matches(descriptor: string, type: string): boolean {
 }
 
 /** The types of the examples that no state of the machine handles, such as misspelt ones. */
-export function listUnusedExamples({ machine, events = [] }: PartialModel<AnyStateMachine>): string[] {
+export function listUnusedExamples({ machine, events = [] }: AnyModel): string[] {
   const types = new Set<string>(typeof events === 'function' ? [] : events.map(({ type }) => type));
   return [...types].filter((type) => !machine.events.some((descriptor) => matches(descriptor, type)));
 }
@@ -159,7 +159,7 @@ export function hasResult(logic: AnyActorLogic): boolean {
   return detectInvocationKind(logic) === 'promise' || states.some(({ type }) => type === 'final');
 }
 
-type Results = Pick<PartialModel<AnyStateMachine>, 'outputs' | 'errors'>;
+type Results = Pick<AnyModel, 'outputs' | 'errors'>;
 
 /** The events with which a child succeeds. */
 export function listSuccesses({ outputs }: Results, child: Child): Event[] {
@@ -257,7 +257,7 @@ export function listAbandoned(before: AnyMachineSnapshot, event: Event, after: A
  * have that type.
  */
 export function eventName(
-  { events }: PartialModel<AnyStateMachine>,
+  { events }: AnyModel,
   snapshot: AnyMachineSnapshot,
   event: Event,
   possible: readonly Event[],
@@ -271,8 +271,8 @@ export function eventName(
     return child === undefined ? type : `${child.name} ${type.split('.')[1]}`;
   };
   const { type, ...data } = event;
-  const { delayMs, owner } = pendingOf(snapshot).scheduled.get(timerOf(event) ?? '') ?? {};
-  if (owner !== undefined) return `${owner} after ${durationText(delayMs!)}`;
+  const { delayMs, owner, source } = pendingOf(snapshot).scheduled.get(timerOf(event) ?? '') ?? {};
+  if (owner !== undefined) return `${describeChild(source!)} after ${durationText(delayMs!)}`;
   if (delayMs !== undefined && !type.startsWith('xstate.')) return `${type} after ${durationText(delayMs)}`;
   const words = [labelOf(type)];
   // Parallel states may have the same label, such as `done`.

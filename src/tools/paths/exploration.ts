@@ -1,15 +1,12 @@
-import type { AnyStateMachine } from 'xstate';
 import { chartModelOf, createChartRunner } from './chart-runner.ts';
 import { hasExactTimes, type PathPlan, planPath } from './found-path.ts';
 import { listGoals } from './goals.ts';
-import type { PartialModel } from './model.ts';
+import type { AnyModel } from './model.ts';
 import { pendingOf } from './pending.ts';
 import { createMachineRunner, isOpen } from './runner.ts';
 import { isTarget, type PathEnd, Search } from './search.ts';
 import { omitPrefixes } from './suite.ts';
 import type { Visit } from './visit.ts';
-
-type AnyModel = PartialModel<AnyStateMachine>;
 
 /** The search of the real machine, and a search of its chart for the transitions that no real path takes. */
 export type Exploration = {

@@ -2,7 +2,7 @@ import type { AnyMachineSnapshot, AnyStateMachine, EventFromLogic, InputFrom, Sn
 import { formatNumber } from '../../core/util/format.ts';
 import { formatTime } from './clock.ts';
 import { dataText, eventName, isHandledIn } from './events.ts';
-import type { PartialModel } from './model.ts';
+import type { AnyModel } from './model.ts';
 import { endedChildOf, pendingOf, timerOf, withTime } from './pending.ts';
 import {
   type Assumption,
@@ -24,8 +24,6 @@ import {
 } from './steps.ts';
 import { makeUnique } from './suite.ts';
 import { listMoves, type Move, type Visit } from './visit.ts';
-
-type AnyModel = PartialModel<AnyStateMachine>;
 
 /** The input and the events of one run, as XState gets them. */
 export type Path<M extends AnyStateMachine> = {

@@ -3,6 +3,7 @@ import type { AnyMachineSnapshot, AnyStateNode } from 'xstate';
 import { listStates } from '../../core/runtime/introspection/machines.ts';
 import { stateText } from '../../core/runtime/plain-data.ts';
 import { counted, formatNumber } from '../../core/util/format.ts';
+import { formatKey } from '../../core/util/javascript.ts';
 import { activeNodes } from '../../core/xstate/layout.ts';
 import { listChildren } from './children.ts';
 import { findExamples, hasResult, isHandledIn } from './events.ts';
@@ -90,15 +91,10 @@ function listUnhandled(searches: readonly Search[]): string[] {
       const state = stateText(visit.state.value) || '(root)';
       sentences.set(
         name,
-        `a failure of "${name}" stops the machine (${nameOf(model, visit)}). Add an unguarded onError in the state ${state}, or \`errors: { ${toKey(name)}: [] }\` if it cannot fail`,
+        `a failure of "${name}" stops the machine (${nameOf(model, visit)}). Add an unguarded onError in the state ${state}, or \`errors: { ${formatKey(name)}: [] }\` if it cannot fail`,
       );
     }
   return [...sentences.values()];
-}
-
-/** A field name as JavaScript. */
-export function toKey(name: string): string {
-  return /^[a-z_$][\w$]*$/i.test(name) ? name : JSON.stringify(name);
 }
 
 /**
@@ -124,7 +120,7 @@ function listDeadEnds(searches: readonly Search[], { outputs }: Search['model'])
           .filter((child) => findExamples(outputs, child)?.length !== 0)
           .map(
             ({ name }) =>
-              `the machine can never leave the state ${stateName(node)} after "${name}" has succeeded. Add an onDone. If the state has no exit on purpose, for example because it leaves the page, write \`onDone: {}\`, or add \`outputs: { ${toKey(name)}: [] }\``,
+              `the machine can never leave the state ${stateName(node)} after "${name}" has succeeded. Add an onDone. If the state has no exit on purpose, for example because it leaves the page, write \`onDone: {}\`, or add \`outputs: { ${formatKey(name)}: [] }\``,
           ),
       );
   const stuck = searches

@@ -2,7 +2,7 @@ import type { AnyStateMachine, AnyStateNode } from 'xstate';
 import { listStates } from '../../core/runtime/introspection/machines.ts';
 import { activeNodes } from '../../core/xstate/layout.ts';
 import { listChildren } from './children.ts';
-import type { PartialModel } from './model.ts';
+import type { AnyModel } from './model.ts';
 import { canRest, isChoice, isIdle, stateName, transitionsOf } from './names.ts';
 import { endedChildOf, pendingOf, timerOf } from './pending.ts';
 import { isOpen, occasionOf, type Trace } from './runner.ts';
@@ -29,14 +29,14 @@ export function listGoals({ root }: AnyStateMachine): string[] {
 export class Goals {
   /** The first path on which the failure of a child ends the machine, by the child's name in `errors`. */
   readonly unhandled = new Map<string, Visit>();
-  readonly #model: PartialModel<AnyStateMachine>;
+  readonly #model: AnyModel;
   readonly #reached = new Set<string>();
   readonly #progress = new Set<string>();
   /** With these sets, most steps need not compute the names of their states. */
   readonly #rested = new Set<AnyStateNode>();
   readonly #entered = new Set<AnyStateNode>();
 
-  constructor(model: PartialModel<AnyStateMachine>) {
+  constructor(model: AnyModel) {
     this.#model = model;
   }
 

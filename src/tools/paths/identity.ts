@@ -1,10 +1,10 @@
-import type { AnyActor, AnyMachineSnapshot, AnyStateMachine } from 'xstate';
+import type { AnyActor, AnyMachineSnapshot } from 'xstate';
 import { lacksId, snapshotOf } from '../../core/xstate/actors.ts';
 import { activeNodes } from '../../core/xstate/layout.ts';
 import { collectValues, serializeExactly } from '../search/parts.ts';
 import { END, listActors, listDescendants, toChild } from './children.ts';
 import { START_DATE_MS } from './clock.ts';
-import type { PartialModel } from './model.ts';
+import type { AnyModel } from './model.ts';
 import { pendingOf, withPending } from './pending.ts';
 
 /** Decides which states a search takes for equal. Timestamps would make all states different, so they count separately. */
@@ -32,10 +32,7 @@ function sourceOf({ src }: AnyActor): string {
 }
 
 /** The running timers and the states of the children. The context of a child counts if it is read, and the model merges none. */
-export function serializeSystem(
-  state: AnyMachineSnapshot,
-  { serialize, maxValues }: PartialModel<AnyStateMachine>,
-): string {
+export function serializeSystem(state: AnyMachineSnapshot, { serialize, maxValues }: AnyModel): string {
   const { timers, scheduled, ended, stamps, hasChildren, sandbox } = pendingOf(state);
   const isBounded = Boolean(serialize ?? maxValues);
   // Each start of a child may create its own functions.

@@ -1,6 +1,6 @@
-import type { AnyEventObject, AnyStateMachine } from 'xstate';
+import type { AnyEventObject } from 'xstate';
 import { listFailures, listSuccesses } from './events.ts';
-import type { PartialModel } from './model.ts';
+import type { AnyModel } from './model.ts';
 import { createTimerEvent, pendingOf, timerOf } from './pending.ts';
 import { listRunningTimers } from './schedule.ts';
 import type { Visit } from './visit.ts';
@@ -12,7 +12,7 @@ import type { Visit } from './visit.ts';
  * @param abandoning a path that goes on with each result of the promises that it has abandoned
  */
 export function listLateVisits(
-  model: PartialModel<AnyStateMachine>,
+  model: AnyModel,
   cancelling: Visit | undefined,
   abandoning: Visit | undefined,
 ): Visit[] {

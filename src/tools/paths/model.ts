@@ -69,8 +69,10 @@ export type PartialModel<M extends AnyStateMachine> = Pick<Model<M>, 'machine'> 
     readonly events?: Model<M>['events'] | readonly EventFromLogic<M>[];
   };
 
+export type AnyModel = PartialModel<AnyStateMachine>;
+
 /** A model within a search. The node of a protocol emits its messages, including those of its children. */
-export type SearchModel = PartialModel<AnyStateMachine> & {
+export type SearchModel = AnyModel & {
   readonly listEmitted?: typeof listOwn | undefined;
 };
 

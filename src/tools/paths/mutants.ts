@@ -1,10 +1,9 @@
 import type { AnyStateMachine, AnyStateNode } from 'xstate';
-import { listStates } from '../../core/runtime/introspection/machines.ts';
+import { listOf, listStates } from '../../core/runtime/introspection/machines.ts';
 import { messageOf } from '../../core/util/format.ts';
 import {
   configOf,
   createMachineWithStepLimit,
-  listOf,
   type StateConfig,
   setTransitions,
   stateConfig,

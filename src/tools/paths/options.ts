@@ -1,15 +1,13 @@
-import type { AnyStateMachine } from 'xstate';
 import { listStates } from '../../core/runtime/introspection/machines.ts';
 import { inWords } from '../../core/util/usage.ts';
 import { activeNodes } from '../../core/xstate/layout.ts';
 import { ANONYMOUS, listActors } from './children.ts';
 import { dataText } from './events.ts';
 import { listContexts } from './identity.ts';
-import type { PartialModel } from './model.ts';
+import type { AnyModel } from './model.ts';
 import { endedChildOf } from './pending.ts';
 import type { Search } from './search.ts';
 
-type AnyModel = PartialModel<AnyStateMachine>;
 type Check = (value: unknown) => boolean;
 
 const isFunction: Check = (value) => typeof value === 'function';

@@ -1,4 +1,4 @@
-import type { AnyStateMachine, EventFromLogic, InputFrom } from 'xstate';
+import type { AnyStateMachine, EventFromLogic, InputFrom, SnapshotFrom } from 'xstate';
 import { withInstalledGlobals, withoutConsole } from '../../core/host/virtual-globals.ts';
 import type { ProtocolDefinition } from '../../core/maelstrom/protocol/definition.ts';
 import { messageOf } from '../../core/util/format.ts';
@@ -109,16 +109,7 @@ export function takePath<M extends AnyStateMachine>(
   reference: Reference<M>,
 ): void {
   refuseAbstract(path);
-  const { input, events } = path;
-  const happened: EventFromLogic<M>[] = [];
-  withPathInErrors(input, happened, () => {
-    const { first, step } = driver.start(input, path.fromState);
-    const check = reference(input, first);
-    for (const event of events) {
-      happened.push(event);
-      check(step(event));
-    }
-  });
+  runChecked(path, driver, reference, (_, index) => path.events[index]);
 }
 
 /** @throws TypeError for an abstract path */
@@ -147,28 +138,34 @@ export function takeWalk<M extends AnyStateMachine>(
   const { inputs = [undefined as InputFrom<M>] } = model;
   const [begin = 0, ...rest] = choices;
   const input = inputs[begin % inputs.length]!;
-  const happened: EventFromLogic<M>[] = [];
-  withPathInErrors(input, happened, () => {
-    const { first, step } = driver.start(input, model.fromState);
-    const check = reference(input, first);
-    let { snapshot } = first;
-    for (const choice of rest) {
-      const possible = eventsIn(model, snapshot);
-      const event = possible[choice % possible.length];
-      if (event === undefined) return;
-      happened.push(event);
-      const observed = step(event);
-      check(observed);
-      snapshot = observed.after;
-    }
+  const start = { input, ...(model.fromState ? { fromState: model.fromState } : {}) };
+  const events = runChecked(start, driver, reference, (snapshot, index) => {
+    const possible = index < rest.length ? eventsIn(model, snapshot) : [];
+    return possible[rest[index]! % possible.length];
   });
-  return { input, events: happened, ...(model.fromState ? { fromState: model.fromState } : {}) };
+  return { ...start, events };
 }
 
-/** Runs the function, and adds the input and all events to the message of an error. */
-function withPathInErrors(input: unknown, happened: readonly unknown[], run: () => void): void {
+/** Sends the events that `choose` returns, and adds the input and those events to the message of an error. */
+function runChecked<M extends AnyStateMachine>(
+  { input, fromState }: Omit<Path<M>, 'events'>,
+  driver: Driver<M>,
+  reference: Reference<M>,
+  choose: (snapshot: SnapshotFrom<M>, index: number) => EventFromLogic<M> | undefined,
+): EventFromLogic<M>[] {
+  const happened: EventFromLogic<M>[] = [];
   try {
-    withInstalledGlobals(run);
+    withInstalledGlobals(() => {
+      const { first, step } = driver.start(input, fromState);
+      const check = reference(input, first);
+      for (let event = choose(first.snapshot, 0); event !== undefined; ) {
+        happened.push(event);
+        const observed = step(event);
+        check(observed);
+        event = choose(observed.after, happened.length);
+      }
+    });
+    return happened;
   } catch (cause) {
     const said = messageOf(cause);
     const story = [`input ${JSON.stringify(input)}`, ...happened.map((event) => JSON.stringify(event))];

@@ -5,15 +5,21 @@ import {
   listClients,
   type ProtocolDefinition,
 } from '../../core/maelstrom/protocol/definition.ts';
-import { assignRoles, countMembers, membersByRole, roleOf } from '../../core/maelstrom/protocol/roles.ts';
+import {
+  assignRoles,
+  countMembers,
+  membersByRole,
+  nameNodes,
+  roleOf,
+} from '../../core/maelstrom/protocol/roles.ts';
 import { inWords } from '../../core/util/usage.ts';
-import type { PartialModel } from './model.ts';
+import type { AnyModel } from './model.ts';
 import { pendingOf, type StepRecord } from './pending.ts';
 import { createMachineRunner, type Trigger } from './runner.ts';
 import { Search } from './search.ts';
 
 /** One node of a protocol, from which tests are generated. Its `events` are added to the examples of the protocol. */
-export type ProtocolModel = Omit<PartialModel<AnyStateMachine>, 'machine'> & {
+export type ProtocolModel = Omit<AnyModel, 'machine'> & {
   readonly protocol: ProtocolDefinition;
   /** A node, a role for its first node, or `c1` for the client chart. Default: `n1`; a protocol with several roles has none. */
   readonly node?: string;
@@ -33,9 +39,9 @@ const MAX_EXAMPLES = 3;
 const MAX_STATES = 100;
 
 /** @throws TypeError if `node` names nothing, or is needed */
-export function toNodeModel({ protocol, node, ...options }: ProtocolModel): PartialModel<AnyStateMachine> {
+export function toNodeModel({ protocol, node, ...options }: ProtocolModel): AnyModel {
   const { roles, client } = protocol;
-  const nodes = Array.from({ length: countMembers(roles) }, (_, index) => `n${index + 1}`);
+  const nodes = nameNodes(countMembers(roles));
   const names = [...nodes, ...(client ? [CLIENT] : [])];
   const resolve = (name: string) =>
     assignRoles(roles, nodes).find(({ role }) => role.name === name)?.members[0] ?? name;

@@ -1,6 +1,6 @@
 import { type AnyStateMachine, type AnyStateNode, and, or } from 'xstate';
 import { checkXStateVersion } from '../../core/runtime/introspection/machines.ts';
-import { activeNodes, announce } from '../../core/xstate/layout.ts';
+import { activeNodes, announce, isBuiltIn } from '../../core/xstate/layout.ts';
 import { configOf, createMachineWithStepLimit, setTransitions, transitionList } from './config.ts';
 import { initialStatesOf, type NamedTransition, transitionsOf } from './names.ts';
 import { createXStateStepper, type PureStepper } from './stepper.ts';
@@ -101,8 +101,6 @@ function withObservedGuards<M extends AnyStateMachine>(
 
 /** XState's executor sees neither the name of a built-in action, such as an `assign` in `setup`, nor its parameters. */
 function announceBuiltIns({ implementations }: AnyStateMachine): object {
-  const builtIns = Object.entries(implementations.actions).filter(
-    ([, action]) => 'resolve' in Object(action),
-  );
+  const builtIns = Object.entries(implementations.actions).filter(([, action]) => isBuiltIn(action));
   return Object.fromEntries(builtIns.map(([type, action]) => [type, announce(type, action as never)]));
 }

@@ -27,11 +27,7 @@ export function uncovered({ unentered, untaken, oneSided }: CoverageReport): str
  * @param reasons the reasons, by the texts that `uncovered` returns
  */
 export function coverageFaults(report: CoverageReport, reasons: Reasons = {}): string[] {
-  return compareWithReasons(uncovered(report), reasons);
-}
-
-/** The findings without a reason, and the reasons without a finding. */
-export function compareWithReasons(found: readonly string[], reasons: Reasons): string[] {
+  const found = uncovered(report);
   return [
     ...found.filter((what) => !Object.hasOwn(reasons, what)),
     ...Object.keys(reasons)

@@ -8,13 +8,11 @@ import { tryTimes } from './clock.ts';
 import { eventsIn, type Occasion, watchedVersionOf } from './events.ts';
 import { serializeControlState, withStamps } from './identity.ts';
 import { describeUnprovided, MISSING_INPUT, noteMissing, trackMissing, watchFields } from './missing.ts';
-import type { PartialModel } from './model.ts';
+import type { AnyModel } from './model.ts';
 import { listUnimplemented, type NamedTransition } from './names.ts';
 import { pendingOf } from './pending.ts';
-import { createRecorder } from './recorder.ts';
+import { createRecorder, type StepListener } from './recorder.ts';
 import { isOwnChart, type PureStepper, stepperOf } from './stepper.ts';
-
-type AnyModel = PartialModel<AnyStateMachine>;
 
 /** A result of a guard that an abstract path takes for granted. */
 export type Assumption = {
@@ -62,6 +60,24 @@ export function createTrace(): Trace {
   return { taken: [], refused: [], microsteps: [], missing: new Set(), assumes: [] };
 }
 
+/** @param decide gives the result with which the step goes on after a guard */
+export function traceInto(
+  getTrace: () => Trace,
+  decide: StepListener['onGuard'] = (_, actual) => actual,
+): StepListener {
+  return {
+    onMicrostep(taken, activeStates) {
+      getTrace().taken.push(...taken);
+      getTrace().microsteps.push(activeStates);
+    },
+    onGuard(transition, actual) {
+      const result = decide(transition, actual);
+      if (!result) getTrace().refused.push(transition);
+      return result;
+    },
+  };
+}
+
 export function listEventless({ taken }: Trace): NamedTransition[] {
   return taken.filter(({ event }) => event === null);
 }
@@ -95,16 +111,10 @@ export function createMachineRunner(model: AnyModel): Runner {
   const machine = withDelayStandIns(model.machine);
   // The stepper of this project is much faster, but does not report transitions.
   const stepper = isRecorded(model)
-    ? createRecorder(machine, {
-        onMicrostep(taken, activeStates) {
-          trace.taken.push(...taken);
-          trace.microsteps.push(activeStates);
-        },
-        onGuard(transition, result) {
-          if (!result) trace.refused.push(transition);
-          return result;
-        },
-      })
+    ? createRecorder(
+        machine,
+        traceInto(() => trace),
+      )
     : stepperOf(model.machine);
 
   function attempt(trigger: Trigger): Outcome {

@@ -1,4 +1,4 @@
-import type { AnyEventObject, AnyMachineSnapshot, AnyStateMachine } from 'xstate';
+import type { AnyEventObject, AnyMachineSnapshot } from 'xstate';
 import { messageOf } from '../../core/util/format.ts';
 import { listChildren } from './children.ts';
 import { chooseTime, formatTime, runAtStart, tryTimes, withFixedReadings } from './clock.ts';
@@ -15,14 +15,12 @@ import {
 import { InPlaceChanges } from './in-place.ts';
 import { listLateVisits } from './late.ts';
 import { trackMissing, watchFields } from './missing.ts';
-import type { PartialModel } from './model.ts';
+import type { AnyModel } from './model.ts';
 import { type Pending, pendingOf, timerOf, withPending } from './pending.ts';
 import { isRecorded, listEventless, occasionOf, type Runner, type Trace } from './runner.ts';
 import { isOwnChart } from './stepper.ts';
 import type { Timers } from './timers.ts';
 import { listMoves, type Move, type Visit } from './visit.ts';
-
-type AnyModel = PartialModel<AnyStateMachine>;
 
 /** A fault of the machine, and the shortest path to it. */
 export type Failure = {

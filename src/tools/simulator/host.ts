@@ -217,7 +217,7 @@ export class SimulatedHost implements FaultyNode {
   replaceDisk(records: DiskCopy): void {
     this.#world.watcher.onDiskReplacement?.(this, records);
     this.drive.replace(records);
-    this.diskChecker.replaced();
+    this.diskChecker.isReplaced = true;
   }
 
   /** Starts the machine. The node runs as soon as the state that it has restored from its disk is durable. */

@@ -2,7 +2,7 @@ import { raftStepper } from '../../core/replica/raft/raft-core.ts';
 import type { Prng } from '../../core/util/prng.ts';
 import { clockSkew } from '../faults/clock-skew.ts';
 import { kill, killOne } from '../faults/kill.ts';
-import { partition } from '../faults/partition.ts';
+import { linksBetween, partition } from '../faults/partition.ts';
 import { slowDisk } from '../faults/slow-disk.ts';
 import type { Clients } from './clients.ts';
 import type { SimulatedCluster } from './cluster.ts';
@@ -60,10 +60,7 @@ export class MoveRunner {
         return faults.impose(partition, ({ cut }) => ({
           nodes,
           text: `${a} | ${b}`,
-          end: cut([
-            [a, b],
-            [b, a],
-          ]),
+          end: cut(linksBetween([a], [b])),
         }));
       case 'join':
         return faults.lift((_fault, _affected, cuts) =>

@@ -87,17 +87,9 @@ export function linesAbout(run: RunResult, wanted: Wanted): readonly string[] {
     return [JSON.stringify({ valid: verdict.valid, failure, judgements: run.judgements, ...about })];
   }
   if (wanted.result === 'never') return [];
-  if (failure === null) {
-    return [
-      ...(wanted.tail ? run.traceTail() : []),
-      ...(wanted.result === 'always' ? [describeResult(run)] : []),
-    ];
-  }
-  return [
-    ...(wanted.tail ? run.traceTail() : []),
-    ...(wanted.result === 'always' ? [] : [describeOptions(options)]),
-    describeResult(run),
-  ];
+  const tail = wanted.tail ? run.traceTail() : [];
+  if (wanted.result === 'always') return [...tail, describeResult(run)];
+  return failure === null ? tail : [...tail, describeOptions(options), describeResult(run)];
 }
 
 /** A diagnosis tells a contradiction in a few operations. Other anomalies, such as those of actors, list their own events. */

@@ -96,8 +96,8 @@ export abstract class SimulatedRun<Stats extends object> implements ClusterWatch
 
   constructor(
     options: SimulationOptions,
-    observe: (line: string) => void,
-    records: TraceSink | null,
+    observe: (line: string) => void = () => {},
+    records: TraceSink | null = null,
     actors?: OwnActors,
   ) {
     this.options = options;

@@ -7,13 +7,12 @@ import type {
   RoleSnapshots,
 } from '../../core/maelstrom/protocol/definition.ts';
 import { membersByRole, type RoleMembers, roleOf } from '../../core/maelstrom/protocol/roles.ts';
-import { explainErrors, inWords, refuseUnknownOptions, UsageError } from '../../core/util/usage.ts';
-import type { DirectedLink } from '../faults/fault.ts';
+import { explainErrors, inWords, UsageError } from '../../core/util/usage.ts';
 import { kill, killed, killForGood } from '../faults/kill.ts';
 import { loss } from '../faults/messages.ts';
-import { partition } from '../faults/partition.ts';
+import { linksBetween, partition } from '../faults/partition.ts';
 import { nextRequest, toScriptedReply } from '../workloads/requests.ts';
-import { countNodes, groupByRole } from '../workloads/user-protocol.ts';
+import { groupByRole, readNodeCount } from '../workloads/user-protocol.ts';
 import { conclude, formatConclusion } from '../workloads/verdict.ts';
 import type { ProtocolWorkload, Reply } from '../workloads/workload.ts';
 import { CALM, drawProtocolOptions } from './options.ts';
@@ -87,7 +86,7 @@ export function startTestCluster(
   protocol: ProtocolDefinition,
   options: TestClusterOptions = {},
 ): TestCluster {
-  const run = explainErrors(() => new ScriptedRun(protocol, readOptions(protocol, options)));
+  const run = explainErrors(() => new ScriptedRun(protocol, options));
   run.pass(0);
   return {
     get nodes() {
@@ -110,19 +109,6 @@ export function startTestCluster(
   };
 }
 
-function readOptions(
-  protocol: ProtocolDefinition,
-  options: TestClusterOptions,
-): Required<TestClusterOptions> {
-  if (Object(protocol).kind !== 'protocol')
-    throw new UsageError('startTestCluster() got no protocol', 'it takes the result of protocol()');
-  refuseUnknownOptions('startTestCluster()', options, ['nodes', 'seed']);
-  const { nodes = countNodes(protocol), seed = 1 } = options;
-  if (!Number.isInteger(nodes) || nodes < 1)
-    throw new UsageError(`"nodes" of startTestCluster() is ${nodes}`, 'it takes a whole number from 1');
-  return { nodes, seed };
-}
-
 class ScriptedRun extends ProtocolRun {
   readonly members: RoleMembers;
   #isFinishing = false;
@@ -133,10 +119,11 @@ class ScriptedRun extends ProtocolRun {
   /** The logical time of those calls. */
   #clock = 0;
 
-  constructor(protocol: ProtocolDefinition, { nodes, seed }: Required<TestClusterOptions>) {
+  constructor(protocol: ProtocolDefinition, options: TestClusterOptions) {
+    const nodes = readNodeCount('startTestCluster()', protocol, options, 'seed');
     // The test makes all calls, so the protocol's own are left out.
     const definition = { ...protocol, requests: [] };
-    const drawn = drawProtocolOptions(seed, summarizeProtocol(protocol), []);
+    const drawn = drawProtocolOptions(options.seed ?? 1, summarizeProtocol(protocol), []);
     const delays = protocol.network.synchronous ? {} : CALM;
     super(definition, { ...drawn, ...delays, nemesis: [], nodes, seconds: 0, opsPerSecond: 0 });
     this.members = membersByRole(protocol.roles, this.cluster.names);
@@ -230,12 +217,7 @@ class ScriptedRun extends ProtocolRun {
   partition(names: readonly string[]): void {
     const here = names.flatMap((name) => (CLIENTS.includes(name) ? name : this.#resolve('partition', name)));
     const there = [...this.cluster.names, ...CLIENTS].filter((name) => !here.includes(name));
-    const links = here.flatMap((a) =>
-      there.flatMap((b): DirectedLink[] => [
-        [a, b],
-        [b, a],
-      ]),
-    );
+    const links = linksBetween(here, there);
     this.cluster.faults.impose(partition, ({ cut }) => ({ nodes: here, text: 'isolated', end: cut(links) }));
   }
 

@@ -101,7 +101,7 @@ const SCENARIO: readonly (readonly [kind: string, variant: string, from?: number
 export class RegisterClients implements Clients {
   protected readonly prng: Prng;
   protected readonly options: ClientsOptions;
-  readonly #mix: Mix;
+  protected readonly mix: Mix;
   readonly #first: readonly string[];
   readonly #keys: { key: number; begun: number; open: number }[];
   readonly #lastSeen = new Map<Json, Json>();
@@ -115,7 +115,7 @@ export class RegisterClients implements Clients {
     const { prng, count, nodes, keys } = options;
     this.prng = prng;
     this.options = options;
-    this.#mix = options.mix ?? mix;
+    this.mix = options.mix ?? mix;
     this.#first = nodes();
     const atATime = keys ?? Math.max(1, Math.round(count / (CLIENTS_PER_KEY * this.#first.length)));
     this.#keys = Array.from({ length: atATime }, () => this.#freshKey());
@@ -123,7 +123,7 @@ export class RegisterClients implements Clients {
 
   next(client: number): Call {
     const node = this.nodeOf(client);
-    const kind = draw(this.#mix, this.prng);
+    const kind = draw(this.mix, this.prng);
     const key = this.keyOf(client);
     if (kind === 'cas') this.#casCount += 1;
     const seen = this.#casCount % STALE_CAS_PERIOD === 0 ? this.#replaced : this.#lastSeen;

@@ -88,6 +88,15 @@ export function createModelWorkload(
   // Each pause asks the model again, mostly about the same steps.
   let shared: ChartModel | undefined;
   const getModel = () => (shared ??= new ChartModel(protocol, model));
+  const askModel = <T>(ifFaulty: NoInfer<T>, ask: (chart: ChartModel) => T): T => {
+    try {
+      return withoutConsole(() => ask(getModel()));
+    } catch (error) {
+      // The check of the history reports a faulty model.
+      if (error instanceof ChartError) return ifFaulty;
+      throw error;
+    }
+  };
   return {
     ...withoutModel,
     name: model.id === '(machine)' ? 'of the model' : model.id,
@@ -97,9 +106,9 @@ export function createModelWorkload(
       const waiting = calls.map(toInvocation);
       const all = operations(history, false);
       const possible = all.filter((one) => one.outcome !== 'info' || mayTakeEffect(one));
-      return withoutConsole(() => mustWait(getModel, waiting, { all, possible }));
+      return askModel(true, (chart) => mustWait(chart, waiting, { all, possible }));
     },
-    listNonBlocking: (calls, history) => withoutConsole(() => listNonBlocking(getModel, calls, history)),
+    listNonBlocking: (calls, history) => askModel([], (chart) => listNonBlocking(chart, calls, history)),
   };
 }
 
@@ -242,53 +251,39 @@ function judge(
 
 /** `possible` lacks those of all operations that cannot have taken effect unless they hang. */
 function mustWait(
-  getModel: () => ChartModel,
+  model: ChartModel,
   waiting: readonly Invocation[],
   { all, possible }: Record<'all' | 'possible', readonly RecordedOperation[]>,
 ): boolean | Doubt {
-  try {
-    const model = getModel();
-    const blocksOne = (state: ModelState) => waiting.some((one) => model.apply(state, one) === null);
-    const mayBlock = canEndIn(possible, model, blocksOne);
-    // A search that gives up has met so many states that a call blocks in one of them, if it blocks at all.
-    if (mayBlock === 'undecided') return model.listStates().some(blocksOne) && 'search limit';
-    // The check of the history reports one that has no linearization at all.
-    if (mayBlock === 'no linearization') return canEndIn(all, model, () => true) === 'no linearization';
-    if (!mayBlock || possible.every(({ outcome }) => outcome !== 'info')) return mayBlock;
-    const mayProceed = canEndIn(possible, model, (state) => !blocksOne(state));
-    if (mayProceed === 'undecided') return 'search limit';
-    return mayProceed === true ? 'unknown outcome' : true;
-  } catch (error) {
-    // The check of the history reports a faulty model.
-    if (error instanceof ChartError) return true;
-    throw error;
-  }
+  const blocksOne = (state: ModelState) => waiting.some((one) => model.apply(state, one) === null);
+  const mayBlock = canEndIn(possible, model, blocksOne);
+  // A search that gives up has met so many states that a call blocks in one of them, if it blocks at all.
+  if (mayBlock === 'undecided') return model.listStates().some(blocksOne) && 'search limit';
+  // The check of the history reports one that has no linearization at all.
+  if (mayBlock === 'no linearization') return canEndIn(all, model, () => true) === 'no linearization';
+  if (!mayBlock || possible.every(({ outcome }) => outcome !== 'info')) return mayBlock;
+  const mayProceed = canEndIn(possible, model, (state) => !blocksOne(state));
+  if (mayProceed === 'undecided') return 'search limit';
+  return mayProceed === true ? 'unknown outcome' : true;
 }
 
 /** The order of the completions stands in for a linearization, because only the kinds of states matter. */
 function listNonBlocking(
-  getModel: () => ChartModel,
+  model: ChartModel,
   calls: readonly OpenCall[],
   history: readonly HistoryEvent[],
 ): OpenCall[] {
-  try {
-    const model = getModel();
-    const served = operations(history, false).filter(({ outcome }) => outcome === 'ok');
-    const passed = [model.initial];
-    for (const { invocation } of served.sort((a, b) => a.completion!.index - b.completion!.index))
-      passed.push(model.apply(passed.at(-1)!, invocation)?.state ?? passed.at(-1)!);
-    const blocksIn = (call: OpenCall) => (one: ModelState) => model.apply(one, toInvocation(call)) === null;
-    const unblocked = calls.filter((call) => !passed.some(blocksIn(call)));
-    if (unblocked.length === 0) return [];
-    const following = calls.flatMap((call) =>
-      passed.flatMap((one) => model.apply(one, toInvocation(call))?.state ?? []),
-    );
-    return unblocked.filter((call) => !following.some(blocksIn(call)));
-  } catch (error) {
-    // The check of the history reports a faulty model.
-    if (error instanceof ChartError) return [];
-    throw error;
-  }
+  const served = operations(history, false).filter(({ outcome }) => outcome === 'ok');
+  const passed = [model.initial];
+  for (const { invocation } of served.sort((a, b) => a.completion!.index - b.completion!.index))
+    passed.push(model.apply(passed.at(-1)!, invocation)?.state ?? passed.at(-1)!);
+  const blocksIn = (call: OpenCall) => (one: ModelState) => model.apply(one, toInvocation(call)) === null;
+  const unblocked = calls.filter((call) => !passed.some(blocksIn(call)));
+  if (unblocked.length === 0) return [];
+  const following = calls.flatMap((call) =>
+    passed.flatMap((one) => model.apply(one, toInvocation(call))?.state ?? []),
+  );
+  return unblocked.filter((call) => !following.some(blocksIn(call)));
 }
 
 /** Runs the model as a cluster of one node. */

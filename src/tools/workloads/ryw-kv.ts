@@ -18,7 +18,6 @@ import {
   type Call,
   type CallOutcome,
   type CheckContext,
-  type ClientsOptions,
   draw,
   type Figure,
   type Headline,
@@ -125,16 +124,10 @@ const SESSION_SCENARIO = ['ryw_read', 'write', 'ryw_read', 'write', 'ryw_read'];
 
 /** Clients that use any node, and send the index of their last acknowledged write with each read. */
 class TokenClients extends RegisterClients {
-  readonly #mix: Mix;
   readonly #tokens = new Map<number, number>();
 
-  constructor(options: ClientsOptions, mix: Mix) {
-    super(options, mix);
-    this.#mix = options.mix ?? mix;
-  }
-
   override next(client: number): Call {
-    const call = this.#inSession(client, draw(this.#mix, this.prng), this.keyOf(client));
+    const call = this.#inSession(client, draw(this.mix, this.prng), this.keyOf(client));
     return { node: this.prng.pick(this.options.nodes()), ...call };
   }
 
@@ -195,20 +188,14 @@ const FOLLOWER_SHARE = 0.8;
 
 /** Clients of our own store, with one session each. They also leave tokens out, and send tokens beyond the log. */
 class SessionClients extends RegisterClients {
-  readonly #mix: Mix;
   readonly #sessions = new Map<number, Session>();
   #started = 0;
-
-  constructor(options: ClientsOptions, mix: Mix) {
-    super(options, mix);
-    this.#mix = options.mix ?? mix;
-  }
 
   override next(client: number): Call {
     let session = this.#sessions.get(client);
     if (session === undefined || this.prng.chance(SESSION_END_SHARE)) session = this.#startSession(client);
     const node = session.visit();
-    const kind = draw(this.#mix, this.prng);
+    const kind = draw(this.mix, this.prng);
     const key = this.keyOf(client);
     const call = kind === 'ryw_read' ? this.#readByToken(session, key) : this.register(kind, key);
     return { ...call, node, operation: { ...call.operation, session: session.name } };

@@ -1,9 +1,10 @@
 import type { AnyStateMachine, AnyStateNode, AnyTransitionDefinition } from 'xstate';
 import type { ProtocolDefinition } from '../../core/maelstrom/protocol/definition.ts';
 import { eventText, guardText } from '../../core/runtime/introspection/labels.ts';
-import { listStates } from '../../core/runtime/introspection/machines.ts';
+import { isNamed, listStates } from '../../core/runtime/introspection/machines.ts';
 import { hash } from '../../core/util/hash.ts';
 import { formatStatePath } from '../../core/util/state-paths.ts';
+import { listTransitions } from '../../core/xstate/layout.ts';
 
 /** Names the states and transitions of a user's chart and of its children, for reports on what no run has tested. */
 
@@ -11,9 +12,6 @@ import { formatStatePath } from '../../core/util/state-paths.ts';
 export type TransitionCoverage = { readonly taken: readonly string[]; readonly untaken: readonly string[] };
 
 export type Charts = Pick<ProtocolDefinition, 'roles' | 'client'>;
-
-/** The id that XState gives to a machine without one. */
-const NO_ID = '(machine)';
 
 /**
  * The charts of a protocol and their children, each with the words that follow the names of its states. Machines that
@@ -32,8 +30,8 @@ export function listMachines(
   );
   const namesakes = new Map<string, number>();
   const nameOwner = (machine: AnyStateMachine, key: string, isDeclared: boolean) => {
-    const name = machine.id === NO_ID ? key : machine.id;
-    if (!isDeclared) return machine.id === NO_ID ? ` of ${name} #${hashDefinition(machine)}` : ` of ${name}`;
+    const name = isNamed(machine) ? machine.id : key;
+    if (!isDeclared) return isNamed(machine) ? ` of ${name}` : ` of ${name} #${hashDefinition(machine)}`;
     const number = (namesakes.get(name) ?? 0) + 1;
     namesakes.set(name, number);
     return number === 1 ? ` of ${name}` : ` of ${name} #${number}`;
@@ -57,12 +55,8 @@ export function listMachines(
   return owners;
 }
 
-function listBranches(state: AnyStateNode): AnyTransitionDefinition[] {
-  return [...state.transitions.values(), state.always ?? []].flat();
-}
-
 function listActions(state: AnyStateNode): unknown[] {
-  return [...state.entry, ...state.exit, ...listBranches(state).flatMap(({ actions }) => actions)];
+  return [...state.entry, ...state.exit, ...listTransitions(state).flatMap(({ actions }) => actions)];
 }
 
 /** Hashes the states, transitions and code of a machine, but no data, in which the copies from one factory differ. */
@@ -74,7 +68,7 @@ function hashDefinition({ root }: AnyStateMachine): string {
   const definition = listStates(root).map((state) => [
     state.path,
     listActions(state).map(describeCode),
-    listBranches(state).map(({ eventType, guard, target }) => [
+    listTransitions(state).map(({ eventType, guard, target }) => [
       eventType,
       describeCode(guard),
       target?.map(({ path }) => path),

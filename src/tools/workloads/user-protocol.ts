@@ -25,7 +25,7 @@ import { deepFreeze } from '../../core/maelstrom/protocol/values.ts';
 import { listStates } from '../../core/runtime/introspection/machines.ts';
 import { counted, messageOf } from '../../core/util/format.ts';
 import { formatStatePath } from '../../core/util/state-paths.ts';
-import { UsageError } from '../../core/util/usage.ts';
+import { refuseUnknownOptions, UsageError } from '../../core/util/usage.ts';
 import type { Assumptions } from '../faults/assumptions.ts';
 import type { HistoryEvent } from '../histories/history.ts';
 import { WORKLOADS } from './index.ts';
@@ -411,4 +411,19 @@ function createScriptedClients(protocol: ProtocolDefinition): Clients {
     },
     finalCalls: () => [],
   };
+}
+
+/** Returns the number of nodes that a test asks for. @throws UsageError that names the function */
+export function readNodeCount(
+  caller: string,
+  protocol: ProtocolDefinition,
+  options: { readonly nodes?: number },
+  ...others: string[]
+): number {
+  if (Object(protocol).kind !== 'protocol')
+    throw new UsageError(`${caller} got no protocol`, 'it takes the result of protocol()');
+  refuseUnknownOptions(caller, options, ['nodes', ...others]);
+  const { nodes = countNodes(protocol) } = options;
+  if (Number.isInteger(nodes) && nodes >= 1) return nodes;
+  throw new UsageError(`"nodes" of ${caller} is ${nodes}`, 'it takes a whole number from 1');
 }

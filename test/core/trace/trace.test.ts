@@ -10,7 +10,7 @@ import {
 import { parseHeader, parseRecord } from '../../../src/core/trace/reader.ts';
 import { readNemesis } from '../../../src/tools/faults/grammar.ts';
 import { drawOptions, simulatedNodes } from '../../../src/tools/simulator/options.ts';
-import { simulate } from '../../../src/tools/simulator/stores/log-run.ts';
+import { LogRun } from '../../../src/tools/simulator/stores/log-run.ts';
 import { recordsOf } from './records.ts';
 
 const HEADER: TraceHeader = {
@@ -36,7 +36,9 @@ describe('a trace', () => {
 
   it('is identical for the same seed, and does not change the run', () => {
     expect(JSON.stringify(recordsOf(options))).toBe(JSON.stringify(records));
-    expect(simulate(options, undefined, () => true).traceHash).toBe(simulate(options).traceHash);
+    expect(new LogRun(options, undefined, () => true).run().traceHash).toBe(
+      new LogRun(options).run().traceHash,
+    );
   });
 
   it('is ordered by time, and refers for every received or lost message to a sent one', () => {

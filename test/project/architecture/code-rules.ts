@@ -56,7 +56,7 @@ export const CODE_RULES: readonly CodeRule[] = [
     rule: 'Private fields of XState',
     holdsIn: everywhere,
     forbidden:
-      /(?<!\.)\._[a-z]\w*|\b(?:_(?:nodes|parent|actorScope|syncSnapshot|processingStatus|transitions|relay|sendInspectionEvent)|idMap|actionExecutor|eventListeners)\b/g,
+      /(?<!\.)\._[a-z]\w*|\b(?:_(?:nodes|parent|actorScope|syncSnapshot|processingStatus|transitions|relay|sendInspectionEvent)|idMap|getTransitionData|retryResolve|actionExecutor|eventListeners)\b/g,
     instead: 'use or add a function of src/core/xstate/',
     except: {
       'src/core/xstate/': 'it has these functions',

@@ -9,7 +9,7 @@ import { commit } from '../../../machines/raft/replication.ts';
 import { createStepper } from '../../../src/core/runtime/step.ts';
 import { readNemesis } from '../../../src/tools/faults/grammar.ts';
 import { drawOptions, replayCommand } from '../../../src/tools/simulator/options.ts';
-import { simulate } from '../../../src/tools/simulator/stores/log-run.ts';
+import { LogRun } from '../../../src/tools/simulator/stores/log-run.ts';
 import { SOAK, soakOnly } from '../../support/more.ts';
 import { simulateChart } from '../../support/simulate-chart.ts';
 
@@ -40,7 +40,7 @@ describe.each(Object.entries(BUGS).slice(0, SOAK ? 2 : 1))('if %s', (_bug, guard
         .filter(({ nemesis, nodes }) => nodes > 2 && nemesis.some(({ fault }) => fault === 'leader-churn'))
         .find((options) => simulateChart(stepper, options).failure?.includes('Leader Completeness'));
       expect.assert(failing !== undefined);
-      expect(simulate(failing).failure, replayCommand(failing)).toBeNull();
+      expect(new LogRun(failing).run().failure, replayCommand(failing)).toBeNull();
     },
   );
 });
@@ -53,7 +53,7 @@ it('a run with the recorded times of the fault repeats all its phases', () => {
     opsPerSecond: 5,
     nemesis: readNemesis('leader-churn@5'),
   };
-  const { faults, timedFaults } = simulate(options);
+  const { faults, timedFaults } = new LogRun(options).run();
   expect(faults.length).toBeGreaterThan(timedFaults.length);
-  expect(simulate({ ...options, timedFaults }).faults).toEqual(faults);
+  expect(new LogRun({ ...options, timedFaults }).run().faults).toEqual(faults);
 });

@@ -5,12 +5,12 @@ import type { FaultyCluster } from '../../../src/tools/faults/fault.ts';
 import { readNemesis } from '../../../src/tools/faults/grammar.ts';
 import { FaultScheduler, turnsOf } from '../../../src/tools/faults/scheduler.ts';
 import { CALM, drawOptions } from '../../../src/tools/simulator/options.ts';
-import { simulate } from '../../../src/tools/simulator/stores/log-run.ts';
+import { LogRun } from '../../../src/tools/simulator/stores/log-run.ts';
 
 /** What the nemesis did, as `time fault nodes`. */
 function injected(nemesis: string): string[] {
   const options = { ...drawOptions(1, 'lin-kv'), ...CALM, nodes: 3, seconds: 10, opsPerSecond: 1 };
-  const { history } = simulate({ ...options, nemesis: readNemesis(nemesis) });
+  const { history } = new LogRun({ ...options, nemesis: readNemesis(nemesis) }).run();
   return history
     .filter(({ process }) => process === 'nemesis')
     .map(({ timeMs, f, value }) => `${timeMs.toFixed(3)} ${f} ${value}`);
@@ -41,7 +41,7 @@ describe('the faults of a simulation', () => {
 
   it('name only the two nodes of a single link that is cut', () => {
     const options = { ...drawOptions(1, 'lin-kv'), ...CALM, nodes: 5, seconds: 10, opsPerSecond: 1 };
-    const { faults } = simulate({ ...options, nemesis: readNemesis('partition@5') });
+    const { faults } = new LogRun({ ...options, nemesis: readNemesis('partition@5') }).run();
     const links = faults.map(({ text }) => text).filter((text) => /(^|: )n\d \| n\d$/.test(text));
     expect(links.length).toBeGreaterThan(2);
     expect(links.filter((text) => text.includes(':'))).toEqual([]);
@@ -49,7 +49,7 @@ describe('the faults of a simulation', () => {
 
   it('wait for a leader if they target it', () => {
     const options = { ...drawOptions(1, 'lin-kv'), ...CALM, nodes: 5, seconds: 10, opsPerSecond: 1 };
-    const { faults } = simulate({ ...options, nemesis: readNemesis('kill:leader@3,pause:leader@3') });
+    const { faults } = new LogRun({ ...options, nemesis: readNemesis('kill:leader@3,pause:leader@3') }).run();
     expect(faults.length).toBeGreaterThan(5);
     expect(faults.filter(({ text }) => !text.includes('(leader)'))).toEqual([]);
   });

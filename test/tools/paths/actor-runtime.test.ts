@@ -188,6 +188,15 @@ describe('a child machine', () => {
     expect(namesOf(machine)).toContain('kid after 1 ms, after 2 ms');
   });
 
+  it.each([
+    [{}, 'child of waiting after 1 ms'],
+    [{ id: 'loader' }, 'loader after 1 ms'],
+  ])('names its timer if its invocation has no id', (config, name) => {
+    const src = create({ ...config, entry: sendParent({ type: 'load' }, { delay: 1 }) });
+    const states = { waiting: { invoke: { src }, on: { load: 'loaded' } }, loaded: {} };
+    expect(namesOf(create({ initial: 'waiting', states })).join()).toContain(name);
+  });
+
   it('makes paths abstract if it fails at its start, but hides no state', () => {
     const entry = assign(() => JSON.parse('no browser'));
     const { paths, unreached, report } = pathsOf(createPage({ entry }));

@@ -7,7 +7,7 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { reportPage } from '../../../src/tools/report/index.ts';
 import { drawOptions } from '../../../src/tools/simulator/options.ts';
 import { simulationSource } from '../../../src/tools/simulator/report.ts';
-import { simulate } from '../../../src/tools/simulator/stores/log-run.ts';
+import { LogRun } from '../../../src/tools/simulator/stores/log-run.ts';
 import { findBrowser, NO_BROWSER, startBrowser, watch } from '../../support/browser.ts';
 import { LAYOUT, type Layout } from '../../support/layout.ts';
 import { soakOnly } from '../../support/more.ts';
@@ -69,7 +69,7 @@ describe.skipIf(executable === null)(
     });
 
     it('zooms by keyboard, button and pointer, scrolls, and resets', async () => {
-      const run = simulate({ ...drawOptions(4), nodes: 3, seconds: 3 });
+      const run = new LogRun({ ...drawOptions(4), nodes: 3, seconds: 3 }).run();
       const address = write('run.html', reportPage([simulationSource(run)]));
       const tab = await browser.newPage({ viewport: { width: 1000, height: 900 } });
       const { errors } = watch(tab);

@@ -6,7 +6,7 @@ import {
   replayCommand,
   type SimulationOptions,
 } from '../../../src/tools/simulator/options.ts';
-import { simulate } from '../../../src/tools/simulator/stores/log-run.ts';
+import { LogRun } from '../../../src/tools/simulator/stores/log-run.ts';
 import { SOAK } from '../../support/more.ts';
 
 /**
@@ -28,7 +28,7 @@ const RUN: SimulationOptions = {
 };
 
 describe('a crash between any two operations of any disk', () => {
-  const { stats, failure } = simulate(RUN);
+  const { stats, failure } = new LogRun(RUN).run();
   const points = Object.entries(stats.commits).flatMap(([node, count]) =>
     Array.from({ length: count }, (_, i) => ({ node, commit: i + 1 })),
   );
@@ -43,7 +43,7 @@ describe('a crash between any two operations of any disk', () => {
     (kept) => {
       for (const point of points.filter((_, at) => SOAK || at % 11 === 0)) {
         const options = { ...RUN, crashAt: { ...point, kept, downMs: CRASH_POINT_MS } };
-        const result = simulate(options);
+        const result = new LogRun(options).run();
         expect(result.failure, `replay: ${replayCommand(options)}`).toBeNull();
         expect(result.stats.faults.kill).toBe(1);
       }

@@ -9,7 +9,7 @@ import {
   type SimulationOptions,
 } from '../../../src/tools/simulator/options.ts';
 import { optionsFor, readFixed } from '../../../src/tools/simulator/read-options.ts';
-import { simulate } from '../../../src/tools/simulator/stores/log-run.ts';
+import { LogRun } from '../../../src/tools/simulator/stores/log-run.ts';
 import { MORE, SOAK } from '../../support/more.ts';
 
 function optionsOf(seed: number, nemesis: string): SimulationOptions {
@@ -24,7 +24,7 @@ it.each([
   let bothCount = 0;
   for (let seed = 1; seed <= (SOAK ? 100 * MORE : 6); seed += 1) {
     const options = optionsOf(seed, nemesis);
-    const { failure, stats } = simulate(options);
+    const { failure, stats } = new LogRun(options).run();
     expect(failure, `replay: ${replayCommand(options)}`).toBeNull();
     if (stats.discards > 0 && 'kill-minority' in stats.faults) bothCount += 1;
   }
@@ -40,7 +40,7 @@ it('finds the planted bug that a discard costs the node its vote', () => {
   });
   onTestFinished(() => spy.mockRestore());
   const failures = [1, 2, 3, 4, 5, 6].map(
-    (seed) => simulate(optionsOf(seed, 'no-space@2,kill-minority')).failure,
+    (seed) => new LogRun(optionsOf(seed, 'no-space@2,kill-minority')).run().failure,
   );
   expect(failures).toContainEqual(expect.stringContaining('every node responds within 10000 ms'));
 });
@@ -55,7 +55,7 @@ function findDiscard(options: SimulationOptions) {
     if (this.wallMs() < EPOCH_MS + 4000) discards.push({ node: this.name, commit: this.drive.commits });
     restartAfterDiscard.call(this);
   });
-  simulate(options);
+  new LogRun(options).run();
   spy.mockRestore();
   return discards[0];
 }
@@ -68,6 +68,6 @@ it('a crash in any commit around a discard loses no data', () => {
   for (let commit = Math.max(1, discardCommit - before); commit <= discardCommit + after; commit += 1)
     for (const kept of ['none', 'all'] as const) {
       const crashAt = { node, commit, kept, downMs: CRASH_POINT_MS };
-      expect(simulate({ ...options, crashAt }).failure, JSON.stringify(crashAt)).toBeNull();
+      expect(new LogRun({ ...options, crashAt }).run().failure, JSON.stringify(crashAt)).toBeNull();
     }
 });

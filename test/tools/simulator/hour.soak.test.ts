@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
 import { CALM, drawOptions, replayCommand } from '../../../src/tools/simulator/options.ts';
-import { simulate } from '../../../src/tools/simulator/stores/log-run.ts';
+import { LogRun } from '../../../src/tools/simulator/stores/log-run.ts';
 
 // Catches a log that is not compacted, or is retained for an absent follower, and a follower that never gets a snapshot.
 // Idle virtual time is cheap, so the run has only one write every two or three seconds.
@@ -20,7 +20,7 @@ it('the log stays short under sustained writes, and a node that was down through
     journalBytes: 0,
     crashAt: { node: 'n3', commit: 2, kept: 'all' as const, downMs: seconds * 1000 },
   };
-  const { failure, stats } = simulate(options);
+  const { failure, stats } = new LogRun(options).run();
   expect(failure, `replay: ${replayCommand(options)}`).toBeNull();
   expect(stats.committed).toBeGreaterThan(seconds / 3.6);
   expect(stats.longestLog).toBeLessThanOrEqual(2 * limits.checkpointEntries + limits.trailingEntries);

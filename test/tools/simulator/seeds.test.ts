@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest';
 import { readNemesis } from '../../../src/tools/faults/grammar.ts';
 import { FAULTS } from '../../../src/tools/faults/index.ts';
 import { drawOptions, replayCommand } from '../../../src/tools/simulator/options.ts';
-import { simulate } from '../../../src/tools/simulator/stores/log-run.ts';
+import { LogRun } from '../../../src/tools/simulator/stores/log-run.ts';
 import { MORE, SOAK } from '../../support/more.ts';
 
 /**
@@ -26,7 +26,7 @@ describe('a simulated cluster keeps every property', () => {
     (_, seeds) => {
       for (const seed of seeds) {
         const options = drawOptions(seed);
-        expect(simulate(options).failure, `replay: ${replayCommand(options)}`).toBeNull();
+        expect(new LogRun(options).run().failure, `replay: ${replayCommand(options)}`).toBeNull();
       }
     },
   );
@@ -40,13 +40,13 @@ describe('a simulated cluster keeps every property', () => {
         seconds: 1,
         nemesis: readNemesis('loss:0.99'),
       };
-      expect(simulate(options).verdict.valid, `replay: ${replayCommand(options)}`).toBe(true);
+      expect(new LogRun(options).run().verdict.valid, `replay: ${replayCommand(options)}`).toBe(true);
     },
   );
 
   it('although a late write is committed just before the nodes are compared', () => {
     const options = drawOptions(4002699);
-    expect(simulate(options).failure, `replay: ${replayCommand(options)}`).toBeNull();
+    expect(new LogRun(options).run().failure, `replay: ${replayCommand(options)}`).toBeNull();
   });
 
   it('although a node returns with an old copy of its disk', () => {
@@ -57,7 +57,7 @@ describe('a simulated cluster keeps every property', () => {
         'lost-disk:old-copy@0.5',
     );
     const options = { ...drawOptions(242), nemesis, seconds: 20 };
-    const { failure, stats } = simulate(options);
+    const { failure, stats } = new LogRun(options).run();
     expect(failure, `replay: ${replayCommand(options)}`).toBeNull();
     expect(stats.faults['lost-disk']).toBeGreaterThan(0);
   });
@@ -76,7 +76,7 @@ describe('a simulated cluster keeps every property', () => {
           'reorder:0.1,slow-disk@0.5,io-error@0.1,io-error:sync@0.1,disk-full@0.1,bit-flip@0.05,transfer@1',
       ),
     };
-    const { failure, stats } = simulate(options);
+    const { failure, stats } = new LogRun(options).run();
     expect(failure, `replay: ${replayCommand(options)}`).toBeNull();
     // The run is not trivial: leaders changed, messages were lost, and some operations succeeded.
     expect(stats.termsLed).toBeGreaterThan(5);
@@ -91,7 +91,7 @@ if (SOAK)
     it('cover every fault, every cluster size, leader changes, failures and unknown outcomes', () => {
       const met = new Set<string>();
       for (let seed = 1; seed <= 60; seed += 1) {
-        const { options, stats, leaderships } = simulate({ ...drawOptions(seed), seconds: 2 });
+        const { options, stats, leaderships } = new LogRun({ ...drawOptions(seed), seconds: 2 }).run();
         // The report counts the leaders of its own record: the count must match that of the command line.
         expect(leaderships.length, `seed ${seed}`).toBe(stats.termsLed);
         for (const fault of Object.keys(stats.faults)) met.add(fault);
@@ -102,7 +102,12 @@ if (SOAK)
       }
       // These faults wait for a moment that most of these short runs do not reach.
       for (const [faults, nodes] of Object.entries({ 'lost-disk@1': 3, 'no-space@2,kill-minority': 5 })) {
-        const { stats } = simulate({ ...drawOptions(1), nodes, seconds: 5, nemesis: readNemesis(faults) });
+        const { stats } = new LogRun({
+          ...drawOptions(1),
+          nodes,
+          seconds: 5,
+          nemesis: readNemesis(faults),
+        }).run();
         for (const fault of Object.keys(stats.faults)) met.add(fault);
       }
       expect([...met].filter((name) => !name.endsWith('-end')).sort()).toEqual(

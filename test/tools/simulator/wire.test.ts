@@ -3,8 +3,8 @@ import { Prng } from '../../../src/core/util/prng.ts';
 import { Network } from '../../../src/tools/simulator/network.ts';
 import { drawOptions } from '../../../src/tools/simulator/options.ts';
 import { Schedule } from '../../../src/tools/simulator/schedule.ts';
-import { simulateConflictStore } from '../../../src/tools/simulator/stores/conflict-store-run.ts';
-import { simulate } from '../../../src/tools/simulator/stores/log-run.ts';
+import { ConflictStoreRun } from '../../../src/tools/simulator/stores/conflict-store-run.ts';
+import { LogRun } from '../../../src/tools/simulator/stores/log-run.ts';
 import type { NetworkBody } from '../../../src/tools/simulator/trace.ts';
 import { Trace } from '../../../src/tools/simulator/trace.ts';
 import { SOAK, soakOnly } from '../../support/more.ts';
@@ -39,7 +39,10 @@ describe('messages between simulated nodes', () => {
     (workload) => {
       for (const seed of [4, ...soakOnly(11, 23)]) {
         const options = { ...drawOptions(seed, workload), seconds: SOAK ? 4 : 2 };
-        const [handed, lines] = [simulate(options), simulate({ ...options, onlyLines: true })];
+        const [handed, lines] = [
+          new LogRun(options).run(),
+          new LogRun({ ...options, onlyLines: true }).run(),
+        ];
         expect(handed.failure).toBe(lines.failure);
         expect(handed.stats.committed).toBeGreaterThan(0);
         expect(handed.traceHash).toBe(lines.traceHash);
@@ -53,8 +56,8 @@ describe('messages between simulated nodes', () => {
     for (const seed of [4, ...soakOnly(11)]) {
       const options = { ...drawOptions(seed, 'lww-kv'), seconds: SOAK ? 4 : 2 };
       const [handed, lines] = [
-        simulateConflictStore(options),
-        simulateConflictStore({ ...options, onlyLines: true }),
+        new ConflictStoreRun(options).run(),
+        new ConflictStoreRun({ ...options, onlyLines: true }).run(),
       ];
       expect(handed.failure).toBe(lines.failure);
       expect(handed.traceHash).toBe(lines.traceHash);

@@ -95,3 +95,8 @@ export function findShortage(roles: readonly Counted[], nodes: readonly string[]
   const needed = countMembers(roles.slice(0, -1)) + 1;
   return `needs at least ${needed} nodes, and with ${nodes.join(', ')} the role "${empty.role.name}" has none`;
 }
+
+/** The names n1, n2 and so on. */
+export function nameNodes(count: number): string[] {
+  return Array.from({ length: count }, (_, index) => `n${index + 1}`);
+}

@@ -1,4 +1,5 @@
 import type { UserFunction } from '../../xstate/layout.ts';
+import { isBuiltIn } from '../../xstate/layout.ts';
 
 /** The accelerator throws this error if a machine uses an XState feature that it cannot replay exactly. */
 export class CannotAccelerate extends Error {
@@ -157,7 +158,7 @@ function compile(
 ): MicrostepOperation {
   const paramsOf = typeof params === 'function' ? (params as UserFunction) : null;
   const given = { action, params: paramsOf === null ? params : undefined, paramsOf, place };
-  if (action === undefined || !('resolve' in action)) return operationOf(CUSTOM, type, given);
+  if (action === undefined || !isBuiltIn(action)) return operationOf(CUSTOM, type, given);
   // Recognize the kind of action by its fields. Comparing its `resolve` function with XState's would fail for an action
   // from another installed copy of XState.
   const { pureUpdate, pureEffects, type: name, delay } = action as Marks & { delay?: unknown };

@@ -2,7 +2,6 @@ import type { AnyActorScope, EventObject } from 'xstate';
 import { interceptSystem, type ResolvedAction, takenIn, withExecutor } from '../../xstate/actors.ts';
 import {
   type ActionArgs,
-  type BuiltIn,
   type ChildActions,
   listTransitions,
   type Machine,
@@ -10,8 +9,11 @@ import {
   patchActiveNodes,
   type Snapshot,
   type StateNode,
+  selectTransitions,
   statesById,
+  tellingAction,
   type UserFunction,
+  withSelected,
   type XStateTransition,
 } from '../../xstate/layout.ts';
 import { type Questions, questioning, type Test } from './guards.ts';
@@ -74,25 +76,6 @@ export class StepRecording {
     this.#queue = queue;
     this.notice();
   }
-}
-
-/**
- * Creates the stand-in for an action in a recording copy. XState treats it as a built-in action, but it only calls
- * `tell` with XState's queue of internal events.
- */
-function tellingAction(tell: (queue: readonly EventTemplate[]) => void): UserFunction {
-  const resolve: BuiltIn['resolve'] = (_scope, snapshot, _args, _params, _action, { internalQueue }) => {
-    tell(internalQueue);
-    return [snapshot, undefined, undefined];
-  };
-  return Object.assign(() => {}, { resolve });
-}
-
-/**
- * Creates the stand-in for a state's `output` in a recording copy. It only calls `tell`, which returns a placeholder.
- */
-function tellingOutput(tell: (event: EventObject) => ValueSlot): (args: ActionArgs) => ValueSlot {
-  return ({ event }) => tell(event);
 }
 
 /** The result of selecting transitions: those that XState selected, or the guard function that must be called first. */
@@ -251,20 +234,13 @@ export class RecordingCopy {
   }
 
   #selected(snapshot: Snapshot, type: string | null): readonly XStateTransition[] {
-    if (type !== null) return this.#machine.getTransitionData(snapshot, { type });
+    if (type !== null) return selectTransitions(this.#machine, snapshot, { type });
     this.#run(snapshot, ONLY_EVENTLESS);
     return this.#stepped?.transitions ?? [];
   }
 
   #stepWith(snapshot: Snapshot, transitions: readonly XStateTransition[]): void {
-    const machine: { getTransitionData?: Machine['getTransitionData'] } = this.#machine;
-    machine.getTransitionData = () => transitions;
-    try {
-      this.#run(snapshot, ANY_EVENT);
-    } finally {
-      // Deleting the override restores the method of XState's class.
-      delete machine.getTransitionData;
-    }
+    withSelected(this.#machine, transitions, () => this.#run(snapshot, ANY_EVENT));
   }
 
   #run(snapshot: Snapshot, event: EventObject): void {
@@ -313,7 +289,7 @@ export class RecordingCopy {
     if (node.output !== undefined) {
       const configured = node.output;
       if (hasFunctions(configured)) place.refuse('functions within an output', 'make the output a function');
-      node.output = tellingOutput((event) => this.#recording.output(configured, event));
+      node.output = ({ event }: ActionArgs) => this.#recording.output(configured, event);
     }
     for (const [type, transitions] of node.transitions) {
       for (const transition of transitions) this.#prepareTransition(transition, place.at(`on "${type}"`));
@@ -338,9 +314,8 @@ export class RecordingCopy {
       },
     }));
     const begin = operationOf(INVOKING, 'invoke', { params: node.invoke.map(({ id }) => id) });
-    const retryResolve = () => this.#recording.operations.push(operationOf(INVOKING, 'invoke', {}));
-    const telling = tellingAction((queue) => this.#recording.act(begin, queue));
-    node.entry = [Object.assign(telling, { retryResolve }), ...node.entry];
+    const end = () => this.#recording.operations.push(operationOf(INVOKING, 'invoke', {}));
+    node.entry = [tellingAction((queue) => this.#recording.act(begin, queue), end), ...node.entry];
     Object.defineProperty(node, 'invoke', { value: standIns });
   }
 

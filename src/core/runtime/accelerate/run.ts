@@ -1,7 +1,7 @@
 import type { AnyActorScope, EventObject } from 'xstate';
 import { executeAction, reportMicrostep } from '../../xstate/actors.ts';
 import type { ActionArgs, BuiltIn, Snapshot } from '../../xstate/layout.ts';
-import { createSnapshot } from '../../xstate/layout.ts';
+import { createSnapshot, resolveAction, retryAction } from '../../xstate/layout.ts';
 import {
   type ActionReference,
   ASSIGN,
@@ -175,7 +175,7 @@ export class MacrostepRun {
           break;
         case INVOKING:
           for (const [action, details] of this.#invoking?.retries ?? [])
-            action.retryResolve?.(this.#scope, this.#snapshot(), details);
+            retryAction(action, this.#scope, this.#snapshot(), details);
           this.#invoking = operation.params ? { ids: operation.params, retries: [] } : null;
           break;
         default:
@@ -234,14 +234,14 @@ export class MacrostepRun {
    */
   #builtIn(operation: MicrostepOperation | null, action: BuiltIn, params: unknown): void {
     const before = this.#snapshot();
-    const extra = { internalQueue: this.#queue, deferredActorIds: this.#invoking?.ids };
-    const [after, details, enqueued] = action.resolve(
+    const [after, details, enqueued] = resolveAction(
+      action,
       this.#scope,
       before,
       this.#args(),
       params,
-      action,
-      extra,
+      this.#queue,
+      this.#invoking?.ids,
     );
     this.#context = after.context;
     this.#children = after.children;

@@ -37,16 +37,15 @@ export function withChildMachines(parents: readonly Exported[]): readonly Export
     const machine = machineOf(logic);
     if (machine !== null && !found.has(machine)) found.set(machine, isNamed(machine) ? machine.id : name);
   }
-  function visit({ config, machine, entry, exit, transitions, always = [], states }: AnyStateNode): void {
+  function visit({ config, machine, entry, exit, transitions, always = [] }: AnyStateNode): void {
     const actions = [...transitions.values(), always].flat().flatMap((transition) => transition.actions);
     const uses = [config.invoke, entry, exit, actions, Object.values(machine.implementations.actions)].flat();
     for (const { id, src } of uses.map(Object)) add(typeof id === 'string' ? id : 'child', src);
-    for (const state of Object.values(states)) visit(state);
   }
   // A Map's iterator also visits the entries that are added during the loop, so this finds children of children.
   for (const { implementations, root } of found.keys()) {
     for (const [name, logic] of Object.entries(implementations.actors)) add(name, logic);
-    visit(root);
+    listStates(root).forEach(visit);
   }
   return [...found].map(([machine, name]) => ({ name, machine }));
 }
@@ -94,3 +93,8 @@ function machineOf(value: unknown): AnyStateMachine | null {
  * same module created.
  */
 export const MODULE_MACHINES = Symbol.for('actorum.machines');
+
+/** Turns a field of a config into a list: XState allows one value, a list, or nothing. */
+export function listOf<T>(written: T | readonly T[] | undefined): readonly T[] {
+  return written === undefined ? [] : ([written].flat() as T[]);
+}

@@ -1,8 +1,9 @@
 import type { AnyStateMachine, AnyStateNode, AnyTransitionDefinition } from 'xstate';
 import { formatStatePath, parseStatePath } from '../../util/state-paths.ts';
+import { listTransitions } from '../../xstate/layout.ts';
 import { type Declarations, NOTHING_DECLARED } from './declarations.ts';
 import { actionText, baseName, callText, eventText, guardText, invokedText } from './labels.ts';
-import { checkXStateVersion } from './machines.ts';
+import { checkXStateVersion, listOf, listStates } from './machines.ts';
 
 /**
  * This file converts a machine into a `ChartModel`: plain data from which all diagrams and chart pages are generated.
@@ -161,17 +162,12 @@ function stateOf(node: AnyStateNode): StateModel {
     exit: listOf(node.config.exit).map(actionText),
     transitions: [
       ...historyDefaultOf(node),
-      ...transitionListsOf(node).flatMap((list) =>
+      ...[...node.transitions.values(), node.always ?? []].flatMap((list) =>
         list.map((transition, index) => transitionOf(node, transition, index)),
       ),
     ],
     children: Object.values(node.states).map(stateOf),
   };
-}
-
-/** The transitions of a state, in a list for each event. */
-function transitionListsOf(node: AnyStateNode): (readonly AnyTransitionDefinition[])[] {
-  return [...node.transitions.values(), node.always ?? []];
 }
 
 function transitionOf(
@@ -222,17 +218,12 @@ function idOf(node: AnyStateNode): string {
   return node.parent === undefined ? node.machine.id : `${node.machine.id}.${pathOf(node)}`;
 }
 
-/** Normalizes a config field that may be missing, a single value or an array, to an array. */
-function listOf<T>(written: T | readonly T[] | undefined): readonly T[] {
-  return written === undefined ? [] : ([written].flat() as T[]);
-}
-
 function implementationsOf(machine: AnyStateMachine): Pick<ChartModel, 'guards' | 'actions'> {
   const { actions, guards } = machine.implementations;
   const kinds = new Map(Object.entries(actions).map(([name, made]) => [name, kindOf(made)]));
   const names = new Set(Object.keys(guards));
-  const visit = (node: AnyStateNode) => {
-    const transitions = transitionListsOf(node).flat();
+  for (const node of listStates(machine.root)) {
+    const transitions = listTransitions(node);
     for (const action of [
       ...listOf(node.config.entry),
       ...listOf(node.config.exit),
@@ -242,9 +233,7 @@ function implementationsOf(machine: AnyStateMachine): Pick<ChartModel, 'guards' 
       if (!kinds.has(name)) kinds.set(name, kindOf(action));
     }
     for (const { guard } of transitions) if (guard !== undefined) names.add(baseName(guardText(guard)));
-    for (const inner of Object.values(node.states)) visit(inner);
-  };
-  visit(machine.root);
+  }
   return { guards: [...names], actions: [...kinds].map(([name, kind]) => ({ name, kind })) };
 }
 

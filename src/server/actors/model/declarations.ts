@@ -1,5 +1,6 @@
 import type { AnyActorLogic, AnyStateMachine, AnyStateNode } from 'xstate';
 import { hash } from '../../../core/util/hash.ts';
+import { BUILT_IN_FIELDS } from '../../../core/xstate/layout.ts';
 import { normalizeSource } from './function-source.ts';
 import type { Declaration } from './record.ts';
 import { INLINE_INVOKE, INLINE_SPAWN, listSpawnedLogics, machineOf } from './xstate.ts';
@@ -122,9 +123,6 @@ function getActionName(action: unknown): readonly string[] {
   const name = typeof action === 'function' ? event?.type : type;
   return typeof name === 'string' ? [name] : [];
 }
-
-/** The fields in which XState's built-in actions and guards keep their implementation. Hashes skip them. */
-const BUILT_IN_FIELDS = ['resolve', 'retryResolve', 'execute', 'check'];
 
 /** Hashes a part of a machine's config: its plain data, and the normalized source of its functions. */
 function describeBody(config: unknown): BodyHashes {

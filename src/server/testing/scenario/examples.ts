@@ -1,7 +1,7 @@
 import { type AnyEventObject, type AnyMachineSnapshot, type AnyStateMachine, pathToStateValue } from 'xstate';
 import { withoutConsole } from '../../../core/host/virtual-globals.ts';
 import { listStates } from '../../../core/runtime/introspection/machines.ts';
-import { activeNodes } from '../../../core/xstate/layout.ts';
+import { activeNodes, BUILT_IN_FIELDS } from '../../../core/xstate/layout.ts';
 import { listChildren } from '../../../tools/paths/children.ts';
 import { eventsIn } from '../../../tools/paths/events.ts';
 import { FieldValues } from '../../../tools/paths/field-values.ts';
@@ -204,8 +204,7 @@ function sourceOf(machines: readonly AnyStateMachine[]): string {
   for (const part of parts) {
     if (Object(part) !== part) continue;
     for (const [name, inner] of Object.entries(part as object))
-      if (!['resolve', 'retryResolve', 'execute', 'check', 'src', 'meta', 'context'].includes(name))
-        parts.add(inner);
+      if (![...BUILT_IN_FIELDS, 'src', 'meta', 'context'].includes(name)) parts.add(inner);
   }
   return [...parts].filter((part) => typeof part === 'function').join('\n');
 }

@@ -1,4 +1,5 @@
 import { mean, sum } from 'd3-array';
+import { nameNodes } from '../../../core/maelstrom/protocol/roles.ts';
 import { Prng } from '../../../core/util/prng.ts';
 import { after, type Script, type ScriptStep } from '../script.ts';
 import { type Story, tell } from '../story.ts';
@@ -8,7 +9,6 @@ import {
   type Experiment,
   type Explanation,
   type LabOptions,
-  namesOf,
   type StrategyOutcome,
   type StrategyVerdict,
   selectExplanations,
@@ -28,7 +28,7 @@ const UNCERTAINTIES_MS = [0, 1, 2, 5, 10, 20, 50, 100, 200];
 /** A chain of writes on random nodes, whose clocks are wrong by up to `errorMs` in either direction. */
 export function chainScript(nodes: number, errorMs: number, seed: number): Script {
   const prng = new Prng(seed);
-  const names = namesOf(nodes);
+  const names = nameNodes(nodes);
   const steps = Array.from({ length: LINKS }, (_, i): ScriptStep => {
     const action = { type: 'write', node: prng.pick(names), client: `c${i + 1}`, id: `w${i + 1}` } as const;
     const ms = 1 + prng.below(10);

@@ -232,7 +232,3 @@ export function settingsFor({
 }: Pick<LabOptions, 'skewMs' | 'epsilonMs'>): StrategySettings {
   return { maxDriftMs: Math.max(1000, 2 * skewMs), maxEntries: 3, uncertaintyMs: epsilonMs };
 }
-
-export function namesOf(nodes: number): string[] {
-  return Array.from({ length: nodes }, (_, i) => `n${i + 1}`);
-}

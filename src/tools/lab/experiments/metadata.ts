@@ -1,4 +1,5 @@
 import { groups, sum } from 'd3-array';
+import { nameNodes } from '../../../core/maelstrom/protocol/roles.ts';
 import { counted, formatNumber } from '../../../core/util/format.ts';
 import { Prng } from '../../../core/util/prng.ts';
 import { gather, type Script, type ScriptStep } from '../script.ts';
@@ -8,7 +9,6 @@ import {
   type Curve,
   type Expected,
   type Experiment,
-  namesOf,
   type StrategyVerdict,
   selectExplanations,
   settingsFor,
@@ -35,7 +35,7 @@ const WRITES_PER_CLIENT = 3;
  */
 export function metadataScript(nodes: number, replicas: number, seed: number): Script {
   const prng = new Prng(seed);
-  const holders = namesOf(replicas);
+  const holders = nameNodes(replicas);
   const [hub] = holders as [string, ...string[]];
   const steps: ScriptStep[] = [];
   const writes = WRITES_PER_CLIENT * nodes;

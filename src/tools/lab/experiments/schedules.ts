@@ -1,3 +1,4 @@
+import { nameNodes } from '../../../core/maelstrom/protocol/roles.ts';
 import { Prng } from '../../../core/util/prng.ts';
 import { after, exchange, type ScriptStep } from '../script.ts';
 import { tell } from '../story.ts';
@@ -8,7 +9,6 @@ import {
   type Experiment,
   type Explanation,
   type LabOptions,
-  namesOf,
   type StrategyOutcome,
   selectExplanations,
   settingsFor,
@@ -39,7 +39,7 @@ function scripted({ name, title, variants, ...schedule }: Schedule): Experiment 
     name,
     title,
     run(options) {
-      const nodes = namesOf(options.nodes);
+      const nodes = nameNodes(options.nodes);
       const [first, second] = new Prng(options.seed).shuffled(nodes) as [string, string];
       const steps = schedule.steps(options, first, second);
       const last = steps.findLast((step) => step.type === 'write')?.id ?? '';
@@ -271,7 +271,7 @@ export const tombstone = scripted({
       deletes: true,
       aheadMs: 3_600_000,
     },
-    ...exchange(namesOf(nodes), after('d1', 50)),
+    ...exchange(nameNodes(nodes), after('d1', 50)),
     { type: 'write', ...after('d1', 200), node: second, client: 'bob', id: 'w2' },
     { type: 'write', ...after('w2', 100), node: second, client: 'bob', id: 'w3' },
   ],

@@ -1,3 +1,4 @@
+import { nameNodes } from '../../../core/maelstrom/protocol/roles.ts';
 import { Prng } from '../../../core/util/prng.ts';
 import { after, exchange, type Script, type ScriptStep } from '../script.ts';
 import { type Story, tell } from '../story.ts';
@@ -5,7 +6,6 @@ import {
   type Experiment,
   type Explanation,
   type LabOptions,
-  namesOf,
   type StrategyVerdict,
   selectExplanations,
   settingsFor,
@@ -19,7 +19,7 @@ const ROUNDS_DRAWN = 3;
 
 /** Two clients write in turns at one node. Each replaces its own latest write, and has never read the other's. */
 function siblingsScript({ nodes: count, seed }: LabOptions, rounds: number): Script {
-  const nodes = namesOf(count);
+  const nodes = nameNodes(count);
   const node = new Prng(seed).pick(nodes);
   const steps = Array.from({ length: rounds }, (_, i): ScriptStep[] => {
     const [round, atMs] = [i + 1, (i + 1) * 100];

@@ -11,6 +11,7 @@ import type { Findings } from '../../../../machines/gossip/messages.ts';
 import { NO_LINEAGE } from '../../../../machines/register/lineage.ts';
 import { siblingsRegisterMachine } from '../../../../machines/register/siblings.machine.ts';
 import { merge, NO_VERSIONS, read, type Versions } from '../../../../machines/register/versions.ts';
+import { nameNodes } from '../../../core/maelstrom/protocol/roles.ts';
 import { computeReply, startComparison } from '../../../core/replica/gossip/anti-entropy.ts';
 import {
   buildItemId,
@@ -21,6 +22,7 @@ import {
 } from '../../../core/replica/gossip/items.ts';
 import { createStepper, type Stepper } from '../../../core/runtime/step.ts';
 import type { EventOutcome, ExternalEvent, Model, Property, Sent } from '../model.ts';
+import { createOutcome } from '../model.ts';
 
 /**
  * A model of one key of the conflict store, with version vectors. Clients write blindly, or after a read. Nodes send
@@ -71,7 +73,7 @@ export function gossipModel(
   { nodes: count, ...limits }: GossipLimits,
   register = siblingsRegisterMachine,
 ): Model<Node, Event, GossipWorld> {
-  const nodes = Array.from({ length: count }, (_, i) => `n${i + 1}`);
+  const nodes = nameNodes(count);
   const links = createStepper(gossipMachine);
   const acquaintedLink = links.step(
     links.start({ intervalMs: 1, startDelayMs: 1, replyTimeoutMs: 1, seed: 1 }).snapshot,
@@ -83,15 +85,12 @@ export function gossipModel(
     // The model has no symmetry, because the names of the nodes order the entries of a version vector.
     symmetries: [new Map()],
     shared: { ...limits, current: [] },
-    start: (id) => ({
-      local: {
-        versions: NO_VERSIONS,
-        floor: 0,
-        peers: Object.fromEntries(nodes.filter((name) => name !== id).map((name) => [name, acquaintedLink])),
-      },
-      sent: [],
-      note: null,
-    }),
+    start(id) {
+      const peers = Object.fromEntries(
+        nodes.filter((name) => name !== id).map((name) => [name, acquaintedLink]),
+      );
+      return createOutcome({ versions: NO_VERSIONS, floor: 0, peers });
+    },
     step: createStep(nodes, links, register),
     timeouts: (_id, { peers }) =>
       Object.entries(peers).flatMap(([peer, { value }]) =>
@@ -180,7 +179,7 @@ function createStep(
         if (message !== null) sent.push({ to: peer, event: message });
       }
     }
-    return { local: { ...node, peers }, sent, note: null };
+    return createOutcome({ ...node, peers }, sent);
   }
 
   return (id, node, event) => {
@@ -198,47 +197,31 @@ function createStep(
           owner: ownerOf(id, node),
         });
         const note: Note = { value, saw: seen.map((version) => version.value as number) };
-        return [
-          {
-            ...stepLinks(id, after, Object.keys(node.peers), {
-              type: 'items.changed',
-              items: [packItem(itemOf(after))],
-            }),
-            note,
-          },
-        ];
+        const changed = { type: 'items.changed', items: [packItem(itemOf(after))] } as const;
+        return [{ ...stepLinks(id, after, Object.keys(node.peers), changed), note }];
       }
       case 'tick':
       case 'reply':
         return [stepLinks(id, node, [event.peer], { type: `${event.type}.timeout` })];
       case 'push':
-        return [{ local: mergeItems(id, node, event.items), sent: [], note: null }];
-      case 'compare': {
-        const { by, round, step, findings } = event;
-        const after = mergeItems(id, node, findings.items);
-        return [
-          stepLinks(id, after, [by], {
-            type: 'step.asked',
-            round,
-            step,
-            response: computeReply(itemsOf(after), findings, round),
-          }),
-        ];
-      }
+        return [createOutcome(mergeItems(id, node, event.items))];
+      case 'compare':
       case 'differ': {
-        const { by, round, step, findings } = event;
+        const { type, by, round, step, findings } = event;
         const after = mergeItems(id, node, findings.items);
-        const found = computeReply(itemsOf(after), findings, round);
-        return [
-          stepLinks(id, after, [by], {
-            type: 'step.replied',
-            round,
-            step,
-            response: found,
-            received: findings.items.length,
-            cut: findings.cut,
-          }),
-        ];
+        const asked = {
+          type: 'step.asked',
+          round,
+          step,
+          response: computeReply(itemsOf(after), findings, round),
+        } as const;
+        const replied = {
+          ...asked,
+          type: 'step.replied',
+          received: findings.items.length,
+          cut: findings.cut,
+        } as const;
+        return [stepLinks(id, after, [by], type === 'compare' ? asked : replied)];
       }
     }
   };
@@ -250,17 +233,12 @@ function listProperties(limits: Pick<GossipLimits, 'writes'>): Property<Node, Go
       kind: 'always',
       name: 'no write is lost, except to a writer that has seen it',
       holds: ({ actors, shared }) => {
-        const all = Object.values(actors).reduce<Versions>(
+        const all = Object.values(actors).reduce(
           (known, { versions }) => merge(known, versions),
           NO_VERSIONS,
         );
-        return (
-          String(
-            read(all)
-              .map(({ value }) => value)
-              .sort(),
-          ) === String(shared.current)
-        );
+        const values = read(all).map(({ value }) => value);
+        return String(values.sort()) === String(shared.current);
       },
       witness: { name: 'two concurrent writes', holds: ({ shared }) => shared.current.length > 1 },
     },

@@ -1,5 +1,6 @@
 import { inWords } from '../../../core/util/usage.ts';
 import type { Sent } from '../model.ts';
+import { createOutcome } from '../model.ts';
 import type { RaftModel } from './raft.ts';
 import type { NodeEvent, RaftNode } from './raft-node.ts';
 import { describeEvent } from './raft-text.ts';
@@ -48,11 +49,11 @@ export function startAfter(
   const prelude = new Prelude(model);
   for (const stage of stages) if (!prelude.hasFailed) prelude.run(stage);
   const { nodes, inFlight, shared, sentences, hasFailed } = prelude;
-  const start = (id: string) => ({
-    local: nodes[id]!,
-    sent: inFlight.filter(({ to }) => to === id),
-    note: null,
-  });
+  const start = (id: string) =>
+    createOutcome(
+      nodes[id]!,
+      inFlight.filter(({ to }) => to === id),
+    );
   // The stages treat the nodes differently, so after a prelude only the identity remains a symmetry.
   const symmetries = stages.length === 0 ? model.symmetries : model.symmetries.slice(0, 1);
   return { model: { ...model, symmetries, shared, start, prelude: sentences }, hasFailed };
@@ -76,15 +77,11 @@ class Prelude {
     const { node, event: type, reaches = this.#model.actors } = stage;
     const group = [...new Set([node, ...reaches])];
     this.sentences.push(describeStage(stage, this.#model.actors));
-    if (typeof type === 'object') {
-      this.#exchange(stage, group, type);
-      return;
-    }
+    if (typeof type === 'object') return this.#exchange(stage, group, type);
     if (type === 'write' || type === 'read') {
       const { event, shared } = beginOperation(this.shared, type, node);
       this.shared = shared;
-      this.#exchange(stage, group, event);
-      return;
+      return this.#exchange(stage, group, event);
     }
     if (type === 'campaign') {
       // A follower of a live leader neither votes nor campaigns.

@@ -158,7 +158,7 @@ function createDurability(initial: Membership): RaftProperty {
         const voters = lacking.filter(
           ({ node, stored }) =>
             !node.disk.recovering &&
-            isUpToDate(candidate.stored, stored) &&
+            isUpToDate(candidate.stored, { term: stored.at(-1)?.[0] ?? 0, index: stored.length }) &&
             reachesSnapshot(candidate.stored, node),
         );
         return !isQuorumOf(
@@ -174,16 +174,17 @@ function createDurability(initial: Membership): RaftProperty {
   };
 }
 
-function isUpToDate(log: readonly EntryId[], other: readonly EntryId[]): boolean {
-  const termDifference = (log.at(-1)?.[0] ?? 0) - (other.at(-1)?.[0] ?? 0);
-  return termDifference === 0 ? log.length >= other.length : termDifference > 0;
+function isUpToDate(
+  log: readonly EntryId[],
+  other: { readonly term: number; readonly index: number },
+): boolean {
+  const termDifference = (log.at(-1)?.[0] ?? 0) - other.term;
+  return termDifference === 0 ? log.length >= other.index : termDifference > 0;
 }
 
 /** Whether a log is as up to date as the snapshot for which this node has discarded its own, if it has. */
 function reachesSnapshot(log: readonly EntryId[], { disk: { discardedFor } }: RaftNode): boolean {
-  if (discardedFor === undefined) return true;
-  const termDifference = (log.at(-1)?.[0] ?? 0) - discardedFor.term;
-  return termDifference === 0 ? log.length >= discardedFor.index : termDifference > 0;
+  return discardedFor === undefined || isUpToDate(log, discardedFor);
 }
 
 /** A node that has discarded its log may vote, but must neither campaign nor count as a node that has lost its disk. */
@@ -239,8 +240,7 @@ const PERSISTENCE: RaftProperty = {
 export function invariantsOf(limits: RaftLimits, initial: Membership): readonly RaftProperty[] {
   return [
     ...SAFETY,
-    ...(limits['lost-disks'] === 0 ? [createDurability(initial)] : []),
-    ...(limits['lost-disks'] === 0 ? [MATCH_INDEX] : []),
+    ...(limits['lost-disks'] === 0 ? [createDurability(initial), MATCH_INDEX] : []),
     ...(limits['lost-disks'] === 0 && limits.discards > 0 ? [DISCARD] : []),
     // A search with crashes leaves this out, so that it continues until it can show the harm, such as two leaders.
     ...(limits.crashes === 0 ? [PERSISTENCE] : []),

@@ -1,5 +1,5 @@
+import { stateText } from '../../../core/runtime/plain-data.ts';
 import { inWords } from '../../../core/util/usage.ts';
-import { stateText } from '../model.ts';
 import { type NodeEvent, type RaftNode, retainedEntries } from './raft-node.ts';
 
 /** The two columns of a counterexample. As in the paper's figures, each entry of a log is shown as its term. */

@@ -8,9 +8,10 @@ import { raftMachine } from '../../../../machines/raft/raft.machine.ts';
 import { markForwarded } from '../../../../machines/raft/reads.ts';
 import { mayDiscardState } from '../../../../machines/raft/snapshot-receiver.ts';
 import type { Membership } from '../../../../machines/raft/types.ts';
+import { nameNodes } from '../../../core/maelstrom/protocol/roles.ts';
 import { createStepper, type Stepper } from '../../../core/runtime/step.ts';
 import { configOf, createMachineWithStepLimit } from '../../paths/config.ts';
-import { type EventOutcome, type Model, symmetries } from '../model.ts';
+import { createOutcome, type EventOutcome, type Model, symmetries } from '../model.ts';
 import { checkDerivedState, findMembership } from './raft-derived-state.ts';
 import {
   EMPTY_DISK,
@@ -53,7 +54,7 @@ export function createCluster(
   sizes: LogSizes = {},
 ): RaftModel {
   const { nodes, deposed: _deposed, discards, ...left } = limits;
-  const actors = Array.from({ length: nodes }, (_, i) => `n${i + 1}`);
+  const actors = nameNodes(nodes);
   const initial = membershipOf(actors);
   const hasSeparateSync = limits.crashes > 0;
   const { start, step } = createNodeSteps(actors, machine, hasSeparateSync, sizes);
@@ -102,13 +103,14 @@ function createNodeSteps(
   { writeBytes = 1, trailingEntries = 0 }: LogSizes,
 ) {
   const steppers = steppersOf(machine);
+  const [plain] = steppers;
 
   function start(
     id: string,
     { incarnation, disk, lossesLeft, discard }: Omit<RaftNode, 'snapshot' | 'unsynced' | 'state'>,
   ): EventOutcome<RaftNode, NodeEvent> {
     const isEmpty = disk.term === 0 && disk.entries.length === 0;
-    const { snapshot } = steppers.plain.start({
+    const { snapshot } = plain.start({
       id,
       voters: actors,
       seed: 1,
@@ -116,15 +118,22 @@ function createNodeSteps(
       ...(incarnation === 1 ? {} : { incarnation }),
       ...(isEmpty ? {} : { restored: disk }),
     });
-    const local = { snapshot, disk, unsynced: [], state: disk.state, incarnation, lossesLeft, discard };
-    return { local, sent: [], note: null };
+    return createOutcome({
+      snapshot,
+      disk,
+      unsynced: [],
+      state: disk.state,
+      incarnation,
+      lossesLeft,
+      discard,
+    });
   }
 
   /** The node stores a first chunk, finds its disk full, and restarts without its log and its state if it may. */
   function makeRoom(id: string, node: RaftNode, event: SnapshotRequest): EventOutcome<RaftNode, NodeEvent>[] {
     if (node.discard !== 'possible') return [];
     const chunk = { ...event, next: 'first chunk' };
-    const { local } = new Turn(steppers.plain, node).run(chunk, hasSeparateSync);
+    const { local } = new Turn(plain, node).run(chunk, hasSeparateSync);
     if (!mayDiscardState(local.snapshot.context, chunk)) return [];
     const { term, votedFor, incoming, recovering = false } = local.disk;
     const disk = { ...EMPTY_DISK, term, votedFor, incoming, recovering, discardedFor: event.checkpoint };
@@ -136,7 +145,7 @@ function createNodeSteps(
     const { term, leader, membership } = snapshot.context;
     const leads = snapshot.matches('leader');
     const origin = { node: id, incarnation, floor: 1 };
-    const runTurn = (nodeEvent: NodeEvent, stepper = steppers.plain) => [
+    const runTurn = (nodeEvent: NodeEvent, stepper = plain) => [
       new Turn(stepper, node).run(nodeEvent, hasSeparateSync),
     ];
     switch (event.type) {
@@ -164,21 +173,18 @@ function createNodeSteps(
         const read = { origin, number: event.number, op: { type: 'read', key: 'x' } } as const;
         const reads = markForwarded(snapshot.context, term, [read]);
         const proposal: RaftEvent = { type: 'requests.proposed', from: id, term, entries: [], reads };
-        return leads
-          ? runTurn(proposal)
-          : [{ local: node, sent: [{ to: leader, event: proposal }], note: null }];
+        return leads ? runTurn(proposal) : [createOutcome(node, [{ to: leader, event: proposal }])];
       }
       case 'add':
-        if (event.nodes.every((one) => membership.voters.includes(one))) return [];
-        return leads ? runTurn(toAdminRequest(node, event)) : [];
       case 'remove':
       case 'transfer':
+        if (event.type === 'add' && event.nodes.every((one) => membership.voters.includes(one))) return [];
         return leads ? runTurn(toAdminRequest(node, event)) : [];
       case 'snapshot.request':
         return [...runTurn(event), ...makeRoom(id, node, event)];
       case 'prevote.request':
         if (!snapshot.matches({ candidate: 'preVote' })) return runTurn(event);
-        return steppers.ties.flatMap((stepper) => runTurn(event, stepper));
+        return steppers.flatMap((stepper) => runTurn(event, stepper));
       default: {
         const outcomes = runTurn(event);
         const isQuiet = event.hasResponses === true && event.type === 'append.request' && event.term === term;
@@ -226,7 +232,7 @@ function toAdminRequest(
   return { type: 'change.requested', by, floor: 1, change };
 }
 
-type Steppers = { readonly plain: Stepper<Machine>; readonly ties: readonly Stepper<Machine>[] };
+type Steppers = readonly [plain: Stepper<Machine>, other: Stepper<Machine>];
 
 /** The searches of one chart share its compiled transitions. */
 const stepperCache = new WeakMap<Machine, Steppers>();
@@ -248,8 +254,7 @@ function steppersOf(chart: Machine): Steppers {
         },
       }) as Machine,
     );
-  const first = createDeferringStepper('');
-  const steppers = { plain: first, ties: [first, createDeferringStepper('~')] };
+  const steppers = [createDeferringStepper(''), createDeferringStepper('~')] as const;
   stepperCache.set(chart, steppers);
   return steppers;
 }

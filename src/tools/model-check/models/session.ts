@@ -2,13 +2,15 @@ import type { SnapshotFrom } from 'xstate';
 import type { RywReadEffect, RywReadEvent } from '../../../../machines/session/ryw-read.machine.ts';
 import { rywReadMachine } from '../../../../machines/session/ryw-read.machine.ts';
 import { sessionMachine } from '../../../../machines/session/session.machine.ts';
+import { nameNodes } from '../../../core/maelstrom/protocol/roles.ts';
+import { stateText } from '../../../core/runtime/plain-data.ts';
 import { createStepper } from '../../../core/runtime/step.ts';
 import {
+  createOutcome,
   type EventOutcome,
   type ExternalEvent,
   type Model,
   type Sent,
-  stateText,
   symmetries,
 } from '../model.ts';
 
@@ -60,22 +62,19 @@ export type SessionWorld = Omit<SessionLimits, 'nodes'> & {
 type Note = { readonly number: number; readonly index: number; readonly isRead: boolean };
 
 const LEADER = 'n1';
+const NEW_NODE: Node = { applied: 0, session: null, read: null, reading: 0, hasRestarted: false };
 
 /** @param machine another version of the chart, for tests that plant a bug */
 export function sessionModel(
   { nodes: count, ...limits }: SessionLimits,
   machine = rywReadMachine,
 ): Model<Node, Event, SessionWorld> {
-  const nodes = Array.from({ length: count }, (_, i) => `n${i + 1}`);
+  const nodes = nameNodes(count);
   return {
     actors: nodes,
     symmetries: symmetries([nodes.slice(1)]),
     shared: { ...limits, open: null, begun: 0, shown: {}, isStale: false, hasRead: false },
-    start: () => ({
-      local: { applied: 0, session: null, read: null, reading: 0, hasRestarted: false },
-      sent: [],
-      note: null,
-    }),
+    start: () => createOutcome(NEW_NODE),
     step: createStep(nodes, machine),
     timeouts: (_id, { read }) => (read?.matches('waitingForApply') ? [{ type: 'wait.timeout' }] : []),
     externalEvents: (world) => externalEventsOf(nodes, world),
@@ -133,7 +132,7 @@ function createChartSteps(machine: typeof rywReadMachine) {
       type: 'index.shown',
       index,
     }).snapshot;
-    return { local: { ...node, session }, sent: [], note: { number, index, isRead } satisfies Note };
+    return createOutcome({ ...node, session }, [], { number, index, isRead } satisfies Note);
   };
 
   const stepRead = (
@@ -148,7 +147,7 @@ function createChartSteps(machine: typeof rywReadMachine) {
     const sent: Sent<Event>[] = effects.some(({ type }) => type === 'redirect')
       ? [{ to: LEADER, event: { type: 'forward.read', number: node.reading, by: id } }]
       : [];
-    if (final === undefined) return { local: { ...node, read }, sent, note: null };
+    if (final === undefined) return createOutcome({ ...node, read }, sent);
     const outcome = final.type === 'respond' ? final.outcome : null;
     const index = outcome?.type === 'ryw_read_ok' ? outcome.index : node.applied;
     return respondToClient({ ...node, read }, node.reading, index, true);
@@ -188,47 +187,28 @@ function createStep(
   const { respondToClient, stepRead, beginRead } = createChartSteps(machine);
   return (id, node, event) => {
     const { applied, read } = node;
+    const send = (to: string, message: Event) => [createOutcome(node, [{ to, event: message }])];
     switch (event.type) {
       case 'write':
-        return [
-          {
-            local: node,
-            sent: [{ to: LEADER, event: { type: 'forward.write', number: event.number, by: id } }],
-            note: null,
-          },
-        ];
+        return send(LEADER, { type: 'forward.write', number: event.number, by: id });
       case 'forward.write': {
         const index = applied + 1;
         const entries = nodes.slice(1).map((to) => ({ to, event: { type: 'entry', index } as const }));
-        return [
-          {
-            local: { ...node, applied: index },
-            sent: [...entries, { to: event.by, event: { type: 'written', number: event.number, index } }],
-            note: null,
-          },
-        ];
+        const written = { to: event.by, event: { type: 'written', number: event.number, index } as const };
+        return [createOutcome<Node, Event>({ ...node, applied: index }, [...entries, written])];
       }
       case 'written':
         return [respondToClient(node, event.number, event.index, false)];
       case 'entry': {
         if (event.index !== applied + 1) return [];
         const after = { ...node, applied: event.index };
-        return [
-          read === null
-            ? { local: after, sent: [], note: null }
-            : stepRead(id, after, read, { type: 'applied', index: event.index, nowMs: 0 }),
-        ];
+        if (read === null) return [createOutcome(after)];
+        return [stepRead(id, after, read, { type: 'applied', index: event.index, nowMs: 0 })];
       }
       case 'read':
         return [beginRead(id, node, event)];
       case 'forward.read':
-        return [
-          {
-            local: node,
-            sent: [{ to: event.by, event: { type: 'value', number: event.number, index: applied } }],
-            note: null,
-          },
-        ];
+        return send(event.by, { type: 'value', number: event.number, index: applied });
       case 'value': {
         if (read === null || event.number !== node.reading) return [];
         const outcome = { type: 'read_ok', value: event.index } as const;
@@ -245,15 +225,7 @@ function createStep(
       case 'wait.timeout':
         return read === null ? [] : [stepRead(id, node, read, { type: 'wait.timeout' })];
       case 'crash':
-        return id === LEADER
-          ? []
-          : [
-              {
-                local: { applied: 0, session: null, read: null, reading: 0, hasRestarted: true },
-                sent: [],
-                note: null,
-              },
-            ];
+        return id === LEADER ? [] : [createOutcome({ ...NEW_NODE, hasRestarted: true })];
     }
   };
 }

@@ -1,5 +1,6 @@
 import { withInstalledGlobals, withoutConsole } from '../../../core/host/virtual-globals.ts';
 import { listClients, type ProtocolDefinition } from '../../../core/maelstrom/protocol/definition.ts';
+import { nameNodes } from '../../../core/maelstrom/protocol/roles.ts';
 import { counted } from '../../../core/util/format.ts';
 import type { ConsistencyModel } from '../../histories/index.ts';
 import {
@@ -7,7 +8,6 @@ import {
   checkReceivers,
   countNodes,
   HistoryNeeded,
-  type ProtocolProperty,
   requireWorkloadOrProperties,
 } from '../../workloads/user-protocol.ts';
 import type { Progress, SearchOptions } from '../result.ts';
@@ -19,9 +19,7 @@ import { Exploration, LimitsTooNarrow, TooManyCopies } from './exploration.ts';
 import { suggestBound } from './growth.ts';
 import { type ExplorationLimits, ProtocolModel, type SearchStage } from './model.ts';
 import { createCluster, type InternedMessage, nameOfProcess } from './processes.ts';
-import type { ProgressChecker } from './progress-checker.ts';
 import { CutOff, Nondeterminism, Reactions } from './reactions.ts';
-import type { WorkloadChecker } from './workload-checker.ts';
 
 /** The bounds of a search through a user's protocol. */
 export type ProtocolBounds = {
@@ -75,15 +73,13 @@ export class ProtocolCheck {
   readonly options: ProtocolCheckOptions;
   readonly reactions: Reactions;
   readonly #budget: Budget;
-  #exploration: Exploration;
+  /** It is replaced whenever a verdict needs other limits. */
+  exploration: Exploration;
   /** Why the search was repeated with room for more copies. */
   #overflow: CutOff | null = null;
 
   constructor(definition: ProtocolDefinition, options: ProtocolCheckOptions) {
-    const nodes = Array.from(
-      { length: options.nodes ?? countNodes(definition) },
-      (_, index) => `n${index + 1}`,
-    );
+    const nodes = nameNodes(options.nodes ?? countNodes(definition));
     const protocol = bindToNodes(definition, nodes);
     requireWorkloadOrProperties(protocol);
     checkReceivers(listClients(protocol), nodes);
@@ -95,7 +91,7 @@ export class ProtocolCheck {
       this.#budget.spend(isNew ? COSTS.newStep : COSTS.knownStep),
     );
     const stage = options.createStage?.(this.reactions) ?? null;
-    this.#exploration = this.#createExploration({
+    this.exploration = this.#createExploration({
       crashes,
       timeouts,
       hasExtraTimeouts: protocol.network.synchronous,
@@ -109,31 +105,13 @@ export class ProtocolCheck {
   }
 
   get model(): ProtocolModel {
-    return this.#exploration.model;
-  }
-
-  get workloadChecker(): WorkloadChecker {
-    return this.#exploration.workloadChecker;
-  }
-
-  get progressCheckers(): readonly ProgressChecker[] {
-    return this.#exploration.progressCheckers;
-  }
-
-  /** The liveness properties that were false in some state. */
-  get exercised(): ReadonlySet<ProtocolProperty> {
-    return this.#exploration.exercised;
-  }
-
-  /** The liveness properties for which some run without faults has stayed inside the assumption. */
-  get decided(): ReadonlySet<ProtocolProperty> {
-    return this.#exploration.decided;
+    return this.exploration.model;
   }
 
   /** The names of the `sometimes` properties that have held in some state. */
   get met(): string[] {
     const { properties } = this.reactions.cluster.protocol;
-    const { unmet } = this.#exploration.safety;
+    const { unmet } = this.exploration.safety;
     return properties.filter((one) => one.kind === 'sometimes' && !unmet.has(one)).map(({ name }) => name);
   }
 
@@ -152,13 +130,13 @@ export class ProtocolCheck {
       ...(coverage.hasReachedTimeouts ? [`--timeouts ${timeouts}`] : []),
       ...(losses !== null && cluster.protocol.network.lossy ? [`--losses ${losses}`] : []),
       // Every search has this bound, so it counts only for properties that ask which nodes are down.
-      ...(mayCrash && this.#exploration.safety.view.readsDown ? [`--crashes ${crashes}`] : []),
+      ...(mayCrash && this.exploration.safety.view.readsDown ? [`--crashes ${crashes}`] : []),
       ...(constraint?.hasReached('within') ? ['"within"'] : []),
     ];
   }
 
   get progress(): Progress {
-    return this.#exploration.progress;
+    return this.exploration.progress;
   }
 
   /** Runs the check. The chart's log lines are dropped, because each step runs many times and out of order. */
@@ -183,7 +161,7 @@ export class ProtocolCheck {
       restarts: restartsLater ? 'later' : 'at once or never',
     });
     const run = followSteps(this.model, steps);
-    return (run && this.#exploration.findSafetyFailure(run))?.property ?? null;
+    return (run && this.exploration.findSafetyFailure(run))?.property ?? null;
   }
 
   #conclude(): CheckConclusion {
@@ -198,7 +176,7 @@ export class ProtocolCheck {
         'draw fewer in one step; in place of a loop of attempts, choose among the allowed items',
       );
     }
-    const [never] = this.#exploration.safety.unmet;
+    const [never] = this.exploration.safety.unmet;
     if (never === undefined) return { type: 'holds' };
     const isPartial = this.sampledValues.length > 0 || this.reachedBounds.length > 0;
     return { type: isPartial ? 'not found' : 'never', property: never.name };
@@ -208,7 +186,7 @@ export class ProtocolCheck {
     for (;;) {
       this.#budget.isEnforced = true;
       try {
-        return this.#exploration.findCounterexample();
+        return this.exploration.findCounterexample();
       } catch (error) {
         this.#changeLimits(this.#findChanges(error));
       }
@@ -236,7 +214,7 @@ export class ProtocolCheck {
   }
 
   #changeLimits(changes: Partial<ExplorationLimits>): void {
-    this.#exploration = this.#createExploration({ ...this.model.limits, ...changes });
+    this.exploration = this.#createExploration({ ...this.model.limits, ...changes });
   }
 
   #createExploration(limits: ExplorationLimits): Exploration {

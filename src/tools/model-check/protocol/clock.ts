@@ -39,15 +39,8 @@ export const NO_TIMERS: Clock = { timers: [], isInExtraTime: false, lagsMs: [[0]
 
 /** Lets any amount of time pass, up to the moment when the first timer is due. */
 export function letTimePass(clock: Clock): Clock {
-  const { lagsMs } = clock;
-  return {
-    ...clock,
-    lagsMs: withRow(
-      lagsMs,
-      0,
-      lagsMs.map(() => 0),
-    ),
-  };
+  const now = clock.lagsMs.map(() => 0);
+  return { ...clock, lagsMs: withRow(clock.lagsMs, 0, now) };
 }
 
 /** The clock after a step; null if the timer that has caused it cannot be due now. */

@@ -46,20 +46,15 @@ export class Combinations {
         const nextHigh = (high - classes.high + sample.high) | 0;
         const nextLow = (low - classes.low + sample.low) | 0;
         return (
-          (samples.length === 1 || this.#isNew(nextHigh, nextLow)) && complete(process + 1, nextHigh, nextLow)
+          (samples.length === 1 || this.#tested.addNew(nextHigh, nextLow)) &&
+          complete(process + 1, nextHigh, nextLow)
         );
       });
     };
     const salt = hashOf(~context.id);
     const high = partitions.reduce((sum, { classes }) => (sum + classes.high) | 0, salt.high);
     const low = partitions.reduce((sum, { classes }) => (sum + classes.low) | 0, salt.low);
-    return this.#isNew(high, low) && complete(0, high, low) ? combination : null;
-  }
-
-  #isNew(high: number, low: number): boolean {
-    if (this.#tested.get(high, low) >= 0) return false;
-    this.#tested.add(high, low, 0);
-    return true;
+    return this.#tested.addNew(high, low) && complete(0, high, low) ? combination : null;
   }
 
   #partition({ items }: IdSet<Local>): Partition {

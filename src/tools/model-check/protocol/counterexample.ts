@@ -102,13 +102,6 @@ export function matches(model: ProtocolModel, transition: LocalTransition, step:
   return hasSameHash(toStep(model, toTakenStep(transition)), step);
 }
 
-/** The transitions of one actor in a state. */
-export function listPossible(model: ProtocolModel, world: ProtocolWorld, actor: string): LocalTransition[] {
-  const inbox = [...world.duplicable].filter(({ dest }) => dest === actor);
-  const local = world.locals[model.indexOf(actor)];
-  return local === undefined ? [] : model.listTransitions(local, inbox);
-}
-
 /** Takes those of the steps that are possible when their turn comes, until a chart fails or the run leaves the constraint. */
 function follow(model: ProtocolModel, beginning: Beginning, steps: readonly ProtocolStep[]): PathWithWorlds {
   const transitions: LocalTransition[] = [];
@@ -117,7 +110,9 @@ function follow(model: ProtocolModel, beginning: Beginning, steps: readonly Prot
   for (const step of steps) {
     const world = worlds.at(-1)!;
     if (model.limits.constraint?.holdsIn(world.locals) === false) break;
-    const transition = listPossible(model, world, step.actor).find((one) => matches(model, one, step));
+    const transition = model
+      .listPossible(world, model.indexOf(step.actor))
+      .find((one) => matches(model, one, step));
     const next = transition && model.apply(world, transition);
     if (!next) continue;
     transitions.push(transition);

@@ -13,6 +13,7 @@ import {
   mayStartFaultFreeRun,
 } from './fault-free-run.ts';
 import type { ExplorationLimits, Local, ProtocolModel, ProtocolWorld } from './model.ts';
+import { findError } from './model.ts';
 import { listNeededFaults } from './needed-faults.ts';
 import type { InternedMessage } from './processes.ts';
 import { ProgressChecker } from './progress-checker.ts';
@@ -127,13 +128,9 @@ export class Exploration {
     const broken: (string | undefined)[] = [];
     for (const beginning of this.model.listBeginnings()) {
       this.#budget.spend(COSTS.knownStep);
-      const error = beginning.starts.find(({ effect }) => effect?.error)?.effect?.error;
-      if (error)
-        return {
-          property: error,
-          run: { beginning, transitions: [], worlds: [beginning.world] },
-          miss: null,
-        };
+      const error = findError(beginning.starts);
+      const run = { beginning, transitions: [], worlds: [beginning.world] };
+      if (error) return { property: error, run, miss: null };
       broken.push(this.model.limits.constraint?.findBrokenIn(beginning.world.locals));
     }
     if (!broken.includes(undefined))
@@ -307,7 +304,7 @@ export class Exploration {
   }
 
   findSafetyFailure({ beginning, transitions, worlds }: PathWithWorlds): RunViolation | null {
-    const error = [...beginning.starts, ...transitions].find(({ effect }) => effect?.error)?.effect?.error;
+    const error = findError(beginning.starts, transitions);
     if (error) return { property: error };
     for (const { locals, shared, duplicable } of worlds) {
       const violation = this.workloadChecker.findViolation(shared.history);

@@ -11,7 +11,7 @@ import type { OpenCall } from '../../workloads/workload.ts';
 import { type History, isConsumed, listCalls } from './clients.ts';
 import { listRemaining } from './clock.ts';
 import { GoalVerdicts } from './goal-verdicts.ts';
-import { type Beginning, type Local, ProtocolModel } from './model.ts';
+import { type Beginning, type Local, ProtocolModel, UNLIMITED } from './model.ts';
 import {
   type Choose,
   type ClientInvocation,
@@ -476,25 +476,11 @@ export function findTransientGoals(
 
 export function isTransient(reactions: Reactions, goal: ProtocolProperty): boolean {
   if (goal.kind !== 'eventually') return false;
-  const model = new ProtocolModel(reactions, {
-    crashes: 0,
-    timeouts: 0,
-    hasExtraTimeouts: false,
-    losses: null,
-    copies: Number.POSITIVE_INFINITY,
-    restarts: 'at once',
-    constraint: null,
-    isHistoryVisible: true,
-    stage: null,
-  });
+  const model = new ProtocolModel(reactions, { ...UNLIMITED, crashes: 0, timeouts: 0, restarts: 'at once' });
   const { world, starts } = model.listBeginnings().next().value as Beginning;
   if (starts.some(({ effect }) => effect?.error)) return false;
-  const run = new FaultFreeRun(
-    model,
-    { ...goal, name: goal.name, kind: 'eventuallyAlways' } as ProtocolProperty,
-    world.locals,
-    world.shared.history,
-  );
+  const lasting = { ...goal, kind: 'eventuallyAlways' } as ProtocolProperty;
+  const run = new FaultFreeRun(model, lasting, world.locals, world.shared.history);
   if (run.holds) return false;
   const sent = starts.flatMap(({ reaction }) => reaction?.sent ?? []);
   const miss = run.keep(sent.filter((message) => model.mayLose(message))).simulate();

@@ -16,11 +16,11 @@ export function judgeSearch(check: ProtocolCheck): Judgement[] {
   const { protocol } = check.reactions.cluster;
   const { constraint } = check.model.limits;
   const unchecked = describeUnchecked(check);
-  const { rule } = check.workloadChecker.workload;
+  const { rule } = check.exploration.workloadChecker.workload;
   const hasLeft =
     constraint?.hasReached('assuming') ||
     constraint?.hasCutFaultFreeRun ||
-    check.progressCheckers.some((one) => one.hasLeft);
+    check.exploration.progressCheckers.some((one) => one.hasLeft);
   const limit = (isReached: unknown, obstacle: Parameters<typeof limited>[1], text: string) =>
     isReached ? [limited('the search', obstacle, text)] : [];
   return [
@@ -46,7 +46,10 @@ export function judgeSearch(check: ProtocolCheck): Judgement[] {
   ];
 }
 
-function judgeProperty({ decided, model }: ProtocolCheck, property: ProtocolProperty): Judgement {
+function judgeProperty(
+  { exploration: { decided, model } }: ProtocolCheck,
+  property: ProtocolProperty,
+): Judgement {
   const { name } = property;
   if (!isLiveness(property) || decided.has(property)) return held(name);
   if (model.limits.constraint?.hasCutFaultFreeRun) return outsideAssumption(name);
@@ -63,7 +66,7 @@ function judgeProgress(check: ProtocolCheck, rule: ProgressRule): Judgement[] {
   if (protocol.workload === null && !protocol.safetyOnly && (waiver !== null || rule === RECOVERY_RULE))
     return [];
   if (waiver !== null) return [waiver];
-  const checker = check.progressCheckers.find((one) => one.rule === rule);
+  const checker = check.exploration.progressCheckers.find((one) => one.rule === rule);
   if (checker === undefined && protocol.workload === null) return [NOTHING_TO_TOLERATE];
   if (checker?.judgement) return [checker.judgement, ...checker.waivers.values()];
   if (checker?.hasLeft) return [outsideAssumption(rule)];
@@ -77,12 +80,8 @@ function judgeProgress(check: ProtocolCheck, rule: ProgressRule): Judgement[] {
 }
 
 /** What has too many possibilities for a search, so that only some were tried. */
-export function listSampled({
-  reactions,
-  workloadChecker,
-  progressCheckers,
-  sampledValues,
-}: ProtocolCheck): string[] {
+export function listSampled({ reactions, exploration, sampledValues }: ProtocolCheck): string[] {
+  const { workloadChecker, progressCheckers } = exploration;
   const uses = {
     'each state': [
       ...(reactions.cluster.protocol.properties.some(isLiveness) ? ['liveness'] : []),
@@ -111,7 +110,8 @@ const NEEDED_REQUESTS: { readonly [workload: string]: string } = {
 };
 
 /** The properties that could not have failed, each with what it would need. */
-export function findVacuous({ reactions, workloadChecker, exercised }: ProtocolCheck): Map<string, string> {
+export function findVacuous({ reactions, exploration }: ProtocolCheck): Map<string, string> {
+  const { workloadChecker, exercised } = exploration;
   const { protocol } = reactions.cluster;
   const vacuous = new Map<string, string>();
   const { name, rule } = workloadChecker.workload;
@@ -126,7 +126,7 @@ export function findVacuous({ reactions, workloadChecker, exercised }: ProtocolC
 }
 
 /** Why the workload's checker has had nothing to judge; null if it has judged, or if there is no workload. */
-function describeUnchecked({ reactions, workloadChecker }: ProtocolCheck): string | null {
+function describeUnchecked({ reactions, exploration: { workloadChecker } }: ProtocolCheck): string | null {
   const { workload } = reactions.cluster.protocol;
   const { hasJudged, hasReadFinally, settling, unhandledRequest } = workloadChecker;
   let cause = null;

@@ -1,5 +1,6 @@
 import { withInstalledGlobals, withoutConsole } from '../../../core/host/virtual-globals.ts';
 import { listClients, type ProtocolDefinition } from '../../../core/maelstrom/protocol/definition.ts';
+import { nameNodes } from '../../../core/maelstrom/protocol/roles.ts';
 import type { TraceRecord } from '../../../core/trace/format.ts';
 import type { EnabledStep, NextSteps, PropertyStatus } from '../../../core/trace/next-steps.ts';
 import { messageOf } from '../../../core/util/format.ts';
@@ -24,6 +25,7 @@ import {
 } from './counterexample.ts';
 import {
   type Beginning,
+  findError,
   type LocalTransition,
   listInFlight,
   ProtocolModel,
@@ -59,8 +61,6 @@ const KINDS = {
 const silently = <T>(work: () => T) => withoutConsole(() => withInstalledGlobals(work));
 /** A start is a step only if it makes a choice. */
 const listStarts = ({ starts }: Beginning) => starts.filter(({ choices }) => choices.length > 0);
-const findError = ({ beginning, transitions }: PathWithWorlds) =>
-  [...beginning.starts, ...transitions].find(({ effect }) => effect?.error)?.effect?.error;
 
 /** Runs through the model of `check` whose steps a person chooses. Crashes and timeouts have no bound. */
 export class ManualRuns {
@@ -69,10 +69,7 @@ export class ManualRuns {
 
   /** @throws UsageError if a role or a request lacks its node */
   constructor(definition: ProtocolDefinition, bounds: ProtocolBounds) {
-    const nodes = Array.from(
-      { length: bounds.nodes ?? countNodes(definition) },
-      (_, index) => `n${index + 1}`,
-    );
+    const nodes = nameNodes(bounds.nodes ?? countNodes(definition));
     const protocol = bindToNodes(definition, nodes);
     checkReceivers(listClients(protocol), nodes);
     const cluster = createCluster(protocol, nodes, bounds.consistencyModels);
@@ -111,7 +108,9 @@ export class ManualRuns {
           const step = describeTakenStep(this.#model, toTakenStep(transition));
           return { kind, node: step.node, event: step.event, text: stepText(step) };
         }),
-        properties: findError(run) ? [] : this.#checkProperties(run, problems),
+        properties: findError(run.beginning.starts, run.transitions)
+          ? []
+          : this.#checkProperties(run, problems),
         problems,
       };
     });
@@ -151,7 +150,7 @@ export class ManualRuns {
 
   /** Why the run cannot go on; null if it can. */
   #findEnd(run: PathWithWorlds): string | null {
-    const error = findError(run);
+    const error = findError(run.beginning.starts, run.transitions);
     if (error) return error;
     const { protocol } = this.#model.reactions.cluster;
     const isAssumed = satisfies(protocol, 'assuming', ...this.#observe(run.worlds.at(-1)!));
@@ -181,7 +180,7 @@ export class ManualRuns {
     return world.locals.flatMap((local, process) => {
       const isOwn = ({ dest }: InternedMessage) => model.indexOf(dest) === process;
       const transitions = [
-        ...model.listTransitions(local, [...world.duplicable].filter(isOwn)),
+        ...model.listPossible(world, process),
         ...droppable.filter(isOwn).map((message) => createDrop(local, message)),
       ];
       return transitions.flatMap((transition) => {
@@ -236,14 +235,6 @@ export class ManualRuns {
 
 function createDrop(local: LocalTransition['from'], message: InternedMessage): LocalTransition {
   const cause = { type: 'loss', message, by: 'network' } as const;
-  return {
-    from: local,
-    cause,
-    reaction: null,
-    choices: [],
-    to: local,
-    duplicable: [],
-    effect: null,
-    isCovered: false,
-  };
+  const nothing = { reaction: null, choices: [], duplicable: [], effect: null, isCovered: false };
+  return { ...nothing, from: local, cause, to: local };
 }

@@ -17,7 +17,7 @@ import {
   roleOfProcess,
 } from './processes.ts';
 import { type ProcessState, type Reaction, type Reactions, START } from './reactions.ts';
-import { type Interned, memoize } from './tables.ts';
+import { type Interned, idsOf, memoize } from './tables.ts';
 import { fireTimer, includesZone, updateTimers, withoutTimes, type Zone } from './zone.ts';
 
 /**
@@ -294,6 +294,12 @@ export class ProtocolModel {
     return all;
   }
 
+  /** The transitions of one process in a state. */
+  listPossible({ locals, duplicable }: ProtocolWorld, process: number): LocalTransition[] {
+    const inbox = [...duplicable].filter(({ dest }) => this.indexOf(dest) === process);
+    return locals[process] === undefined ? [] : this.listTransitions(locals[process], inbox);
+  }
+
   #addTransitions(local: Local, duplicable: InternedMessage | null): readonly LocalTransition[] {
     let transitions: readonly LocalTransition[] = NONE;
     if (duplicable === null) transitions = this.#listOwnTransitions(local);
@@ -561,21 +567,21 @@ export class ProtocolModel {
     const timing = this.#protocol.network.synchronous
       ? findTiming({ from, cause, reaction, to }, this.limits)
       : null;
-    if (queued.length + calls.length + crashes + losses === 0 && error === null && timing === null)
-      return { from, cause, reaction, choices, to, duplicable, effect: null, isCovered: false };
+    const isSilent =
+      queued.length + calls.length + crashes + losses === 0 && error === null && timing === null;
     const crashed = crashes > 0 && !this.isLossy ? this.#nodes[from.state.process]! : null;
-    const key = [idsOf(queued), idsOf(calls), crashes, losses, timing && fingerprint(timing), crashed, error];
+    const key = () => [
+      idsOf(queued),
+      idsOf(calls),
+      crashes,
+      losses,
+      timing && fingerprint(timing),
+      crashed,
+      error,
+    ];
     const create = () => ({ queued, calls, crashes, losses, timing, crashed, error });
-    return {
-      from,
-      cause,
-      reaction,
-      choices,
-      to,
-      duplicable,
-      effect: memoize(this.#effects, key.join(';'), create),
-      isCovered: false,
-    };
+    const effect = isSilent ? null : memoize(this.#effects, key().join(';'), create);
+    return { from, cause, reaction, choices, to, duplicable, effect, isCovered: false };
   }
 
   /** Whether both ends are nodes or client charts. The assumptions about the network apply only to such messages. */
@@ -647,10 +653,6 @@ function findTiming(
   };
 }
 
-function idsOf(messages: readonly InternedMessage[]): string {
-  return messages.map(({ id }) => id).join();
-}
-
 /** Whether a step has had no effect. */
 export function isIgnored({ before, after, sent, timers, error }: Reaction): boolean {
   return after === before && sent.length === 0 && timers.size === 0 && error === null;
@@ -660,4 +662,9 @@ export function isIgnored({ before, after, sent, timers, error }: Reaction): boo
 function includes(outer: LocalTransition, inner: LocalTransition): boolean {
   if (outer.to.state !== inner.to.state || outer.effect !== inner.effect) return false;
   return idsOf(outer.duplicable) === idsOf(inner.duplicable) && includesZone(outer.to.zone, inner.to.zone);
+}
+
+/** Why a chart has failed in one of these transitions; null if none has. */
+export function findError(...lists: (readonly LocalTransition[])[]): string | null {
+  return lists.flat().find(({ effect }) => effect?.error)?.effect?.error ?? null;
 }

@@ -1,12 +1,5 @@
 import type { NetworkFault } from '../../steps/faults.ts';
-import {
-  listPossible,
-  matches,
-  type PathWithWorlds,
-  tallyMessages,
-  toStep,
-  toTakenStep,
-} from './counterexample.ts';
+import { matches, type PathWithWorlds, tallyMessages, toStep, toTakenStep } from './counterexample.ts';
 import type { LocalTransition, ProtocolModel, ProtocolWorld } from './model.ts';
 import type { InternedMessage } from './processes.ts';
 
@@ -107,7 +100,7 @@ class Repair {
     const world = this.#worlds.at(-1)!;
     const hasLeft = this.#model.limits.constraint?.holdsIn(world.locals) === false;
     if (hasLeft || this.#transitions.at(-1)?.effect?.error) return;
-    const transition = listPossible(this.#model, world, actor).find(isMeant);
+    const transition = this.#model.listPossible(world, this.#model.indexOf(actor)).find(isMeant);
     const next = transition && this.#model.apply(world, transition);
     if (!next) return;
     this.#transitions.push(transition);

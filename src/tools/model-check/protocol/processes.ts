@@ -77,11 +77,16 @@ type Session = {
   readonly next: ClientInvocation | null;
 };
 
-export const NO_TIMER_EVENTS: Observation['timerEvents'] = new Map();
+const NO_TIMER_EVENTS: Observation['timerEvents'] = new Map();
 
 /** The counters go on after a crash, so that no id is used twice. */
 type Survivor = { readonly stored: string; readonly calls: number; readonly draws: number };
 export const NEW_NODE: Survivor = { stored: '{}', calls: 0, draws: 0 };
+
+/** The state of the services, or of a process that does not run. */
+export function observeNoChart(key: string, survivor = NEW_NODE): Observation {
+  return { key, snapshots: new Map(), timerEvents: NO_TIMER_EVENTS, survivor, session: null };
+}
 
 export type Process = {
   /** `isIdle` says that the state is certainly unchanged. */
@@ -164,19 +169,7 @@ export function isDefaultClient({ protocol }: CheckedCluster, name: string): boo
   return protocol.client === null && isClient(name);
 }
 
-export function createProcess(
-  cluster: CheckedCluster,
-  index: number,
-  survivor: Survivor,
-  isAccelerated: boolean,
-): Process {
-  if (index < cluster.nodes.length) return new ChartProcess(cluster, index, survivor, isAccelerated);
-  return index === cluster.nodes.length
-    ? new ServicesProcess(cluster.protocol)
-    : new ClientProcess(cluster, index, isAccelerated);
-}
-
-class ChartProcess implements Process {
+export class ChartProcess implements Process {
   readonly #actor: NodeActor;
   readonly #index: number;
   readonly #startup: Cause[];
@@ -294,7 +287,7 @@ class ChartProcess implements Process {
 }
 
 /** A client chart, with the requests that it has to perform. A client beyond those of the protocol has none. */
-class ClientProcess implements Process {
+export class ClientProcess implements Process {
   readonly #chart: ChartProcess;
   readonly #requests: readonly ScriptedRequest[];
   #replies: Session['replies'] = [];
@@ -343,7 +336,7 @@ export function scatter(integer: number): number {
 }
 
 /** The services of `sim` and `test`, with a choice in place of each random decision, and the default clients. */
-class ServicesProcess implements Process {
+export class ServicesProcess implements Process {
   #choose: (options: number) => number = () => 0;
   readonly #services = createServices({
     below: (options) => this.#choose(options),
@@ -359,22 +352,14 @@ class ServicesProcess implements Process {
   }
 
   step(input: Input, choose: Choose) {
-    const step = {
-      sent: [] as NodeStep['sent'],
-      timers: new Map(),
-      transitions: [],
-      taken: [],
-      completion: null,
-      isIdle: false,
-    };
-    if (input.type !== 'message') return step;
+    const step = { timers: new Map(), transitions: [], taken: [], completion: null, isIdle: false };
+    if (input.type !== 'message') return { ...step, sent: [] };
     const { src, dest, body } = input;
     if (isClient(dest)) return { ...step, sent: this.#continueClient(indexOfClient(dest), body) };
     this.#choose = (options) => (options === 1 ? 0 : choose(dest, [...Array(options).keys()]));
     const reply = this.#services.get(dest)!(src, body) as JsonEvent;
     const id = body.msg_id === undefined ? {} : { in_reply_to: body.msg_id };
-    step.sent.push({ type: 'send', dest: src, body: { ...reply, ...id } });
-    return step;
+    return { ...step, sent: [{ type: 'send' as const, dest: src, body: { ...reply, ...id } }] };
   }
 
   #continueClient(client: number, reply: JsonEvent): NodeStep['sent'] {
@@ -388,12 +373,6 @@ class ServicesProcess implements Process {
 
   observe(): Observation {
     const states = [...this.#services.values()].map((service) => service.readState());
-    return {
-      key: fingerprint([states, this.#replies]),
-      snapshots: new Map(),
-      timerEvents: NO_TIMER_EVENTS,
-      survivor: NEW_NODE,
-      session: null,
-    };
+    return observeNoChart(fingerprint([states, this.#replies]));
   }
 }

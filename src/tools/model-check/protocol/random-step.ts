@@ -8,10 +8,7 @@ export function takeRandomStep(
   prng: Prng,
 ): { readonly transition: LocalTransition; readonly world: ProtocolWorld } | null {
   if (model.limits.constraint?.holdsIn(world.locals) === false) return null;
-  const transitions = world.locals.flatMap((local, process) => {
-    const inbox = [...world.duplicable].filter(({ dest }) => model.indexOf(dest) === process);
-    return model.listTransitions(local, inbox);
-  });
+  const transitions = world.locals.flatMap((_, process) => model.listPossible(world, process));
   for (const transition of prng.shuffled(transitions)) {
     const next = transition.effect?.error ? null : model.apply(world, transition);
     if (next !== null) return { transition, world: next };

@@ -10,21 +10,23 @@ import { nameMachines } from './capture.ts';
 import { type Choice, Choices, countItems } from './choices.ts';
 import { SearchCoverage } from './coverage.ts';
 import {
+  ChartProcess,
   type CheckedCluster,
   type Choose,
   type ClientInvocation,
-  createProcess,
+  ClientProcess,
   type Input,
   type InternedMessage,
   type InternedOperation,
   NEW_NODE,
-  NO_TIMER_EVENTS,
   nameOfProcess,
   type Observation,
+  observeNoChart,
   type Process,
   type Rewind,
+  ServicesProcess,
 } from './processes.ts';
-import { type Interned, memoize } from './tables.ts';
+import { type Interned, idsOf, memoize } from './tables.ts';
 
 /**
  * What each input does to each state of a process, computed once. That is cheap, because most states of a cluster
@@ -149,17 +151,14 @@ export class Reactions {
 
   /** The state of a process that has not started yet, or that has crashed. It takes only `START`. */
   stopped(process: number, survivor = NEW_NODE): ProcessState {
-    return this.#intern(process, {
-      key: JSON.stringify([process, survivor]),
-      snapshots: new Map(),
-      timerEvents: NO_TIMER_EVENTS,
-      survivor,
-      session: null,
-    });
+    return this.#intern(process, observeNoChart(JSON.stringify([process, survivor]), survivor));
   }
 
-  createProcess({ process, survivor }: ProcessState, isAccelerated = false): Process {
-    return createProcess(this.cluster, process, survivor, isAccelerated);
+  createProcess({ process: index, survivor }: ProcessState, isAccelerated = false): Process {
+    const { cluster } = this;
+    if (index === cluster.nodes.length) return new ServicesProcess(cluster.protocol);
+    if (index > cluster.nodes.length) return new ClientProcess(cluster, index, isAccelerated);
+    return new ChartProcess(cluster, index, survivor, isAccelerated);
   }
 
   /** One reaction for each outcome that the choices of a step can have. */
@@ -214,7 +213,7 @@ export class Reactions {
     const process = this.#tryReplay(before, isAccelerated);
     if (process === null) return false;
     const { after, sent, error } = this.#run(process, before, input, repeatChoices(expected));
-    const idsOf = (messages: readonly InternedMessage[]) => messages.map(({ id }) => id).join();
+
     return after === expected.after && error === expected.error && idsOf(sent) === idsOf(expected.sent);
   }
 

@@ -169,17 +169,11 @@ export function formatResult(
   check: ProtocolCheck,
   conclusion: CheckConclusion,
   seconds: number,
-  { verdict }: Conclusion = concludeCheck(check, conclusion),
+  { verdict: { text: headline } }: Conclusion = concludeCheck(check, conclusion),
 ): string {
-  const {
-    states,
-    assumptions,
-    bounds,
-    judgements,
-    sampled = [],
-    growing = [],
-  } = summarize(check, conclusion);
-  const headline = verdict.text;
+  const result = summarize(check, conclusion);
+  const { states, assumptions, bounds, judgements, sampled = [], growing = [] } = result;
+
   const cost = `(${seconds.toFixed(1)} s, ${formatNumber(check.progress.bytes / 1e6)} MB)`;
   const size = `${counted(states, 'state')} ${cost}`;
   const premises = `Assumptions: ${assumptions}.\nLimits: ${bounds}.`;
@@ -248,12 +242,12 @@ function describeBounds(
 
 /** @param hasRounds whether other rounds have the crashes */
 function listGaps(
-  { options, workloadChecker, reactions: { cluster, coverage } }: ProtocolCheck,
+  { options, exploration, reactions: { cluster, coverage } }: ProtocolCheck,
   hasRounds = false,
 ): string[] {
   const { workload, requests, roles } = cluster.protocol;
   const mayCrash = roles.some(({ failures }) => failures !== 'none');
-  const calls = [...workloadChecker.verdicts.keys()].flatMap((history) => history.calls);
+  const calls = [...exploration.workloadChecker.verdicts.keys()].flatMap((history) => history.calls);
   const unserved = new Set([
     ...listRequestTypes(cluster.protocol),
     ...calls.map(({ request }) => request.type),
@@ -271,13 +265,13 @@ function listGaps(
 
 function formatProperties(check: ProtocolCheck, judgements: readonly Judgement[]): string {
   const { protocol } = check.reactions.cluster;
-  const { workload, settling } = check.workloadChecker;
+  const { workload, settling } = check.exploration.workloadChecker;
   const vacuous = findVacuous(check);
   const properties = [
     ...(protocol.workload === null
       ? []
       : [{ kind: settling ? 'in the end' : 'always', name: workload.rule }]),
-    ...check.progressCheckers.map(({ rule }) => ({ kind: 'eventually', name: rule })),
+    ...check.exploration.progressCheckers.map(({ rule }) => ({ kind: 'eventually', name: rule })),
     ...protocol.properties,
   ];
   const isUnjudged = (name: string) =>
@@ -298,9 +292,9 @@ const HEADLINES = {
 };
 
 /** The kind of a property or a rule; undefined for the error of a chart. */
-function findKind({ reactions, workloadChecker }: ProtocolCheck, property: string) {
+function findKind({ reactions, exploration }: ProtocolCheck, property: string) {
   const rules = [
-    { kind: 'always', name: workloadChecker.workload.rule },
+    { kind: 'always', name: exploration.workloadChecker.workload.rule },
     { kind: 'eventually', name: RECOVERY_RULE },
     { kind: 'always', name: TOLERANCE_RULE },
   ] as const;

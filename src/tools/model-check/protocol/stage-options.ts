@@ -6,7 +6,7 @@ import {
   type ScriptedRequest,
 } from '../../../core/maelstrom/protocol/definition.ts';
 import { isClient } from '../../../core/maelstrom/protocol/node-actor.ts';
-import { membersByRole, roleOf } from '../../../core/maelstrom/protocol/roles.ts';
+import { membersByRole, nameNodes, roleOf } from '../../../core/maelstrom/protocol/roles.ts';
 import { SERVICE_NAMES } from '../../../core/trace/format.ts';
 import { refuseUnknownOptions, UsageError } from '../../../core/util/usage.ts';
 import type { ProtocolStep } from './counterexample.ts';
@@ -86,7 +86,7 @@ export function readStageOptions(
       links ? 'links' : 'timers',
       'no value on a synchronous network, which delays no message and no timer',
     );
-  const nodes = Array.from({ length: nodeCount }, (_, index) => `n${index + 1}`);
+  const nodes = nameNodes(nodeCount);
   const members = new Map(Object.entries(membersByRole(roles, nodes)));
   const resolve = (field: string, names: unknown): string[] => {
     const allowed = `a list of names, each one of ${[...nodes, ...members.keys()].join(', ')}, or c1 to c9`;

@@ -9,8 +9,8 @@ import {
 } from '../../../core/maelstrom/protocol/definition.ts';
 import { always } from '../../../core/maelstrom/protocol/properties.ts';
 import { counted } from '../../../core/util/format.ts';
-import { explainErrors, refuseUnknownOptions, UsageError } from '../../../core/util/usage.ts';
-import { callPredicate, countNodes, listRequestTypes } from '../../workloads/user-protocol.ts';
+import { explainErrors, UsageError } from '../../../core/util/usage.ts';
+import { callPredicate, listRequestTypes, readNodeCount } from '../../workloads/user-protocol.ts';
 import { conclude, formatUnchecked, held, limited } from '../../workloads/verdict.ts';
 import { type CheckConclusion, ProtocolCheck } from './check.ts';
 import {
@@ -97,12 +97,7 @@ export function startSearch(
   options: { readonly nodes?: number } = {},
 ): SearchPoint {
   return explainErrors(() => {
-    if (Object(protocol).kind !== 'protocol')
-      throw new UsageError('startSearch() got no protocol', 'it takes the result of protocol()');
-    refuseUnknownOptions('startSearch()', options, ['nodes']);
-    const { nodes = countNodes(protocol) } = options;
-    if (!Number.isInteger(nodes) || nodes < 1)
-      throw new UsageError(`"nodes" of startSearch() is ${nodes}`, 'it takes a whole number from 1');
+    const nodes = readNodeCount('startSearch()', protocol, options);
     const properties = protocol.properties.filter(({ kind }) => kind === 'always');
     return toPoint({
       protocol: { ...protocol, requests: [], properties },
@@ -214,7 +209,7 @@ class StageSearch {
 
   #findUnknownType(call: ClientCall): string | null {
     const { protocol, requestTypes } = this.#prefix;
-    const { workloadChecker } = this.#check;
+    const { workloadChecker } = this.#check.exploration;
     const { type } = call.request;
     const charts = protocol.roles.map(({ node }) => node);
     // A client chart may wrap each request in another message, and a wildcard takes any type.

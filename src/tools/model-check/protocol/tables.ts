@@ -3,6 +3,11 @@ import { fmix32 } from '../../../core/util/hash.ts';
 /** Equal values of a search are one object with a number, so that they are cheap to compare and to look up. */
 export type Interned = { readonly id: number };
 
+/** A key for a list of interned values. */
+export function idsOf(items: readonly Interned[]): string {
+  return items.map(({ id }) => id).join();
+}
+
 /** Returns the value of a key, and computes it at the first call. */
 export function memoize<K, V>(table: Map<K, V>, key: K, compute: () => V): V {
   let value = table.get(key);
@@ -34,7 +39,7 @@ export class IdSets<T extends Interned> {
 
   of(members: Iterable<T>): IdSet<T> {
     const items = [...new Set(members)].sort((a, b) => a.id - b.id);
-    return memoize(this.#sets, items.map(({ id }) => id).join(), () => {
+    return memoize(this.#sets, idsOf(items), () => {
       const id = this.#sets.size;
       const filter = items.reduce((bits, item) => bits | (1 << (item.id % 30)), 0);
       return { id, items, filter, ...hashOf(id) };

@@ -3,6 +3,7 @@ import type { Membership } from '../../../../machines/raft/types.ts';
 import { formatSeconds } from '../../../core/util/format.ts';
 import type { Links } from '../../faults/links.ts';
 import { RunFailure } from '../../workloads/failure.ts';
+import { CLIENT_TIMEOUT_MS } from '../clients.ts';
 import type { SimulatedHost } from '../host.ts';
 import type { Schedule } from '../schedule.ts';
 
@@ -33,7 +34,6 @@ const FAILURES = 3;
 const ELECTION_TIMEOUT_MS = 400;
 /** How many elections in a row may fail because of split votes. */
 const SPLIT_VOTES = 3;
-const CLIENT_TIMEOUT_MS = 1000;
 
 /**
  * How long a cluster may need to serve again after a fault, in milliseconds:

@@ -7,7 +7,6 @@ import type { LwwEntry } from '../../../../machines/register/lww-entry.ts';
 import { eventOf, read, type Slot, type Versions } from '../../../../machines/register/versions.ts';
 import { isTombstone, readEntry, readVersions } from '../../../core/replica/gossip/items.ts';
 import type { ActorStep } from '../../../core/runtime/chart-actor.ts';
-import type { TraceSink } from '../../../core/trace/format.ts';
 import { counted, formatNumber } from '../../../core/util/format.ts';
 import type { DiskCopy } from '../../faults/fault.ts';
 import { hasDefiniteResult } from '../../histories/history.ts';
@@ -15,8 +14,7 @@ import type { Figure } from '../../workloads/workload.ts';
 import { CLIENT_TIMEOUT_MS, type EndedCall } from '../clients.ts';
 import type { ClusterWatcher } from '../cluster.ts';
 import type { SimulatedHost } from '../host.ts';
-import type { SimulationOptions } from '../options.ts';
-import { type Phase, type RunResult, SimulatedRun, until } from '../run.ts';
+import { type Phase, SimulatedRun, until } from '../run.ts';
 import { NodeAvailability } from './availability.ts';
 import { SessionChecker } from './session-checker.ts';
 
@@ -29,20 +27,6 @@ const QUIET_MS = 3000;
 /** How often the run looks for writes that have reached all disks. */
 const REPLICATION_CHECK_MS = 100;
 
-/**
- * Simulates one cluster of the conflict store in virtual time: clients and faults for a while, then recovery. At the
- * end all nodes must hold the same data, and every acknowledged write must be accounted for. A crash loses unsynced
- * writes. If the disk of a node is corrupt, writes that only this node had are not checked. If an operator replaces a
- * disk, the same holds for writes that have never been on all disks.
- */
-export function simulateConflictStore(
-  options: SimulationOptions,
-  observe: (line: string) => void = () => {},
-  records: TraceSink | null = null,
-): StoreSimulationResult {
-  return new ConflictStoreRun(options, observe, records).run();
-}
-
 export type StoreStats = {
   /** The number of events of version vectors. */
   readonly minted: number;
@@ -53,9 +37,13 @@ export type StoreStats = {
   /** How often a node was checked for the writes of a session. */
   readonly sessionChecks: number;
 };
-export type StoreSimulationResult = RunResult<StoreStats>;
 
-/** A run of the conflict store: see `simulateConflictStore`. */
+/**
+ * Simulates one cluster of the conflict store in virtual time: clients and faults for a while, then recovery. At the
+ * end all nodes must hold the same data, and every acknowledged write must be accounted for. A crash loses unsynced
+ * writes. If the disk of a node is corrupt, writes that only this node had are not checked. If an operator replaces a
+ * disk, the same holds for writes that have never been on all disks.
+ */
 export class ConflictStoreRun extends SimulatedRun<StoreStats> implements ClusterWatcher {
   readonly #availability = new NodeAvailability({ schedule: this.schedule, hosts: this.cluster.hosts });
   readonly #invariants = new ConflictStoreInvariants();

@@ -6,6 +6,7 @@ import type { ActorStep } from '../../../core/runtime/chart-actor.ts';
 import type { TraceSink } from '../../../core/trace/format.ts';
 import { counted } from '../../../core/util/format.ts';
 import { inWords } from '../../../core/util/usage.ts';
+import { UNCHECKED } from '../../workloads/model-workload.ts';
 import { held, limited, waived } from '../../workloads/verdict.ts';
 import type { Figure, HistoryVerdict } from '../../workloads/workload.ts';
 import type { ClusterWatcher } from '../cluster.ts';
@@ -19,15 +20,6 @@ import { hashOf, type RaftSnapshot } from './log-run.ts';
 const SETTLES_MS = 10_000;
 /** The nodes that serve must have this time to apply the same entries. */
 const APPLIES_MS = 1000;
-
-const UNCHECKED_HISTORY: HistoryVerdict = {
-  valid: true,
-  headlines: [],
-  anomalies: [],
-  contradictions: [],
-  figures: [],
-  details: {},
-};
 
 type DataLossStats = {
   /** How many nodes have stopped because their committed log contradicted their leader's. */
@@ -56,7 +48,7 @@ export class DataLossRun extends SimulatedRun<DataLossStats> implements ClusterW
 
   constructor(options: SimulationOptions, observe: (line: string) => void, records: TraceSink | null) {
     super(options, observe, records, {
-      workload: { ...workloadOf(options), check: () => UNCHECKED_HISTORY },
+      workload: { ...workloadOf(options), check: () => UNCHECKED },
     });
   }
 

@@ -50,8 +50,8 @@ export class DiskChecker {
   #checkpoint: Checkpoint | null = null;
   #asked: Checkpoint[] = [];
   #incarnation = 0;
-  /** The disk was replaced, and the content of the new one is unknown. */
-  #isReplaced = false;
+  /** The disk was replaced, and no node has started from the new one yet. That start accepts whatever data it contains. */
+  isReplaced = false;
   /** The numbers of acknowledged syncs and of checked restarts. Zero would mean that nothing was checked. */
   syncs = 0;
   restarts = 0;
@@ -110,16 +110,6 @@ export class DiskChecker {
     return lastIndex(this.#durable.log) > 0;
   }
 
-  /** Whether the disk was replaced, and no node has started from the new one yet. Its content is unknown until then. */
-  get isReplaced(): boolean {
-    return this.#isReplaced;
-  }
-
-  /** Called when the disk was replaced. The next start accepts whatever data the new one contains. */
-  replaced(): void {
-    this.#isReplaced = true;
-  }
-
   /**
    * Whether this node can make up for the loss of another disk: no candidate can win with this node's vote if it lacks
    * a committed entry of that disk, or if the other node has voted against it.
@@ -138,32 +128,27 @@ export class DiskChecker {
   restarted({ incarnation, raft, store }: Restored): void {
     this.restarts += 1;
     // With a new disk, the incarnation depends only on the node's clock, which may be behind.
-    const isNext = incarnation > this.#incarnation || this.#isReplaced;
+    const isNext = incarnation > this.#incarnation || this.isReplaced;
     invariant(isNext, 'every start of a node has a greater incarnation', () => ({
       node: this.#node,
       before: this.#incarnation,
       incarnation,
     }));
     this.#incarnation = incarnation;
-    if (this.#isReplaced) this.#startAfresh(raft, store);
+    if (this.isReplaced) this.#startAfresh(raft, store);
     this.#compare(raft, store);
     this.#writes = [];
     this.#asked = [];
   }
 
   #startAfresh(raft: RestoredState | null, store: Restored['store']): void {
-    this.#isReplaced = false;
+    this.isReplaced = false;
     this.#durable = raft === null ? NOTHING : heldOf(raft);
     this.#checkpoint = raft?.checkpoint ?? null;
     this.#items.clear();
     this.#counters.clear();
     for (const [id, text] of store?.items ?? []) this.#items.set(id, text);
     for (const [name, value] of Object.entries(store?.counters ?? {})) this.#counters.set(name, value);
-  }
-
-  /** The latest term whose write the disk has acknowledged. */
-  get durableTerm(): number {
-    return this.#durable.term;
   }
 
   /** Checks a message before it is sent. @throws InvariantViolation if it promises something that is not durable */

@@ -47,15 +47,6 @@ export type RaftSnapshot = SnapshotFrom<typeof raftMachine>;
  * every node. The properties of the paper are checked after every step, and the history of the clients at the end. The
  * same options give exactly the same run.
  */
-export function simulate(
-  options: SimulationOptions,
-  observe: (line: string) => void = () => {},
-  records: TraceSink | null = null,
-): SimulationResult {
-  return new LogRun(options, observe, records).run();
-}
-
-/** A run of Raft: see `simulate`. */
 export class LogRun extends SimulatedRun<SimulationStats> implements ClusterWatcher {
   protected readonly invariants: Invariants;
   readonly #availability: Availability;
@@ -63,8 +54,8 @@ export class LogRun extends SimulatedRun<SimulationStats> implements ClusterWatc
 
   constructor(
     options: SimulationOptions,
-    observe: (line: string) => void,
-    records: TraceSink | null,
+    observe?: (line: string) => void,
+    records?: TraceSink | null,
     actors?: OwnActors,
   ) {
     super(options, observe, records, actors);
@@ -230,7 +221,7 @@ export class LogRun extends SimulatedRun<SimulationStats> implements ClusterWatc
   onCrash(host: SimulatedHost): void {
     const { raft } = host;
     if (raft !== null) this.invariants.check(host.name, viewOf(host, raft));
-    this.invariants.forget(host.name, host.diskChecker.durableTerm);
+    this.invariants.forget(host.name, host.diskChecker.durable.term);
   }
 
   override onStep(host: SimulatedHost, step: ActorStep): void {

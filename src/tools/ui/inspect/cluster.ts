@@ -128,18 +128,13 @@ export function joinMessages(sink: TraceSink, nodes: readonly string[]): TraceSi
   const early: { readonly key: string; readonly record: ReceiveRecord }[] = [];
   const keyOf = ({ from, to, body }: SendRecord | ReceiveRecord) => JSON.stringify([from, to, body]);
 
-  function nextId(): number {
-    lastId += 1;
-    return lastId;
-  }
-
   return (record) => {
     while (early[0] !== undefined && early[0].record.t < record.t - SKEW_MS) {
       const { record: lone } = early.shift()!;
-      sink({ ...lone, t: record.t, id: nextId() });
+      sink({ ...lone, t: record.t, id: ++lastId });
     }
     if (record.kind === 'send') {
-      const id = nextId();
+      const id = ++lastId;
       const taken = sink({ ...record, id });
       const key = keyOf(record);
       const index = early.findIndex((one) => one.key === key);
@@ -159,7 +154,7 @@ export function joinMessages(sink: TraceSink, nodes: readonly string[]): TraceSi
       sent.delete(key);
       return sink({ kind: 'receive', t: record.t, id });
     }
-    if (!nodes.includes(record.from ?? '')) return sink({ ...record, id: nextId() });
+    if (!nodes.includes(record.from ?? '')) return sink({ ...record, id: ++lastId });
     early.push({ key, record });
     return true;
   };

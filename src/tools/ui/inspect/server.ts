@@ -1,5 +1,7 @@
+import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
 import type { IncomingMessage, ServerResponse } from 'node:http';
+import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { interval } from 'rxjs';
@@ -53,7 +55,7 @@ export async function startServer(options: ServerOptions): Promise<InspectServer
   const server = createServer((request, response) => {
     const path = request.url ?? '';
     const isQuery = answer !== undefined && path.startsWith(`${home}steps?`);
-    const refusal = refusalOf(request, portOf(server.address()), isQuery ? 'POST' : 'GET');
+    const refusal = refusalOf(request, request.socket.localPort!, isQuery ? 'POST' : 'GET');
     if (refusal === null && isQuery) {
       void answer(new URLSearchParams(path.slice(path.indexOf('?')))).then((result) =>
         beginResponse(response, 200, 'application/json').end(JSON.stringify(result)),
@@ -71,12 +73,9 @@ export async function startServer(options: ServerOptions): Promise<InspectServer
       beginResponse(response, status, 'text/plain').end(`${reason}\n`);
     }
   });
-  await new Promise<void>((resolve, reject) => {
-    server.once('error', reject);
-    server.listen(port, HOST, resolve);
-  });
+  await once(server.listen(port, HOST), 'listening');
   return {
-    url: `http://${HOST}:${portOf(server.address())}${home}`,
+    url: `http://${HOST}:${(server.address() as AddressInfo).port}${home}`,
     close: () =>
       new Promise((resolve) => {
         server.close(() => resolve());
@@ -85,22 +84,13 @@ export async function startServer(options: ServerOptions): Promise<InspectServer
   };
 }
 
-/** The names under which a browser on this machine reaches the server. */
-function hostsOf(port: number): readonly string[] {
-  return [`${HOST}:${port}`, `localhost:${port}`];
-}
-
-function portOf(address: ReturnType<import('node:http').Server['address']>): number {
-  return typeof address === 'object' && address !== null ? address.port : 0;
-}
-
 /** The status and the reason for refusing a request; null if it is allowed. */
 function refusalOf(
   { method, headers }: IncomingMessage,
   port: number,
   allowed: 'GET' | 'POST',
 ): [number, string] | null {
-  const names = hostsOf(port);
+  const names = [`${HOST}:${port}`, `localhost:${port}`];
   if (headers.host === undefined || !names.includes(headers.host)) {
     return [403, `the host must be ${names.join(' or ')}`];
   }

@@ -5,11 +5,6 @@ import { EXTRA_REQUEST } from '../../workloads/recorder.ts';
 
 /** Describes operations and faults for readers who do not know the protocol. */
 
-/** A virtual time: `1.234 s`. */
-export function virtualTimeText(ms: number): string {
-  return `${(ms / 1000).toFixed(3)} s`;
-}
-
 /** An operation of a client: `write 3`, `read`. */
 export function operationText({ f, value }: HistoryEvent): string {
   return f.endsWith('read') ? 'read' : `${f} ${valueText(value)}`.trim();

@@ -4,7 +4,7 @@ import { entryAt, isUpToDate } from '../../../../machines/raft/log.ts';
 import type { raftMachine } from '../../../../machines/raft/raft.machine.ts';
 import type { ActorStep } from '../../../core/runtime/chart-actor.ts';
 import { valueText } from '../../../core/util/html/messages.ts';
-import { activeNodes } from '../../../core/xstate/layout.ts';
+import { activeNodes, selectTransitions } from '../../../core/xstate/layout.ts';
 import { SENTENCES } from './sentences.ts';
 
 type Snapshot = SnapshotFrom<typeof raftMachine>;
@@ -66,7 +66,7 @@ function isBlindVote({ context }: Snapshot, event: RaftEvent, { guard }: Rule): 
 
 /** XState selects the transition of the event. The eventless transitions follow from the result of the step. */
 function rulesOf(before: Snapshot, event: RaftEvent, after: Snapshot): Rule[] {
-  const [first] = before.machine.getTransitionData(before as never, event) as AnyTransitionDefinition[];
+  const [first] = selectTransitions<AnyTransitionDefinition>(before.machine, before, event);
   if (first === undefined) return [];
   const rules = [identifyTransition(first)];
   if (before.matches('leader') && after.matches('leader')) {

@@ -5,8 +5,8 @@ import { createStepper, stepWithStockXState } from '../../../../src/core/runtime
 import { simCommand } from '../../../../src/tools/cli/sim.ts';
 import { readArguments, readOptions } from '../../../../src/tools/cli/test-options.ts';
 import { drawOptions } from '../../../../src/tools/simulator/options.ts';
-import { simulateConflictStore } from '../../../../src/tools/simulator/stores/conflict-store-run.ts';
-import { simulate } from '../../../../src/tools/simulator/stores/log-run.ts';
+import { ConflictStoreRun } from '../../../../src/tools/simulator/stores/conflict-store-run.ts';
+import { LogRun } from '../../../../src/tools/simulator/stores/log-run.ts';
 import { soakOnly } from '../../../support/more.ts';
 
 afterEach(() => {
@@ -16,14 +16,14 @@ afterEach(() => {
 
 describe('a simulation has the same trace whether its charts are accelerated or not', () => {
   for (const workload of ['lin-kv', 'ryw-kv', 'lww-kv'] as const) {
-    const run = workload === 'lww-kv' ? simulateConflictStore : simulate;
+    const Run = workload === 'lww-kv' ? ConflictStoreRun : LogRun;
     for (const seed of [3, ...soakOnly(58)]) {
       it(`seed ${seed} of ${workload}`, () => {
         const options = { ...drawOptions(seed, workload), seconds: 3 };
         stepWithStockXState(true);
-        const stock = run(options);
+        const stock = new Run(options).run();
         stepWithStockXState(false);
-        const accelerated = run(options);
+        const accelerated = new Run(options).run();
         expect(accelerated.stats.events).toBeGreaterThan(100);
         expect(accelerated.traceHash).toBe(stock.traceHash);
         expect(accelerated.history).toEqual(stock.history);

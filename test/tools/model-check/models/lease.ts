@@ -1,7 +1,8 @@
 import type { SnapshotFrom } from 'xstate';
 import { type LeaseEvent, leaseMachine } from '../../../../machines/server/lease.machine.ts';
+import { stateText } from '../../../../src/core/runtime/plain-data.ts';
 import { createStepper, type Stepper } from '../../../../src/core/runtime/step.ts';
-import { type Model, type Property, stateText } from '../../../../src/tools/model-check/model.ts';
+import type { Model, Property } from '../../../../src/tools/model-check/model.ts';
 
 /**
  * One lease, with renewals, expiries and changes of leader in every order. One actor stands for the cluster, because

@@ -5,14 +5,14 @@ import {
   type OwnershipEvent,
   ownershipMachine,
 } from '../../../../machines/server/ownership.machine.ts';
+import { stateText } from '../../../../src/core/runtime/plain-data.ts';
 import { createStepper } from '../../../../src/core/runtime/step.ts';
-import {
-  type EventOutcome,
-  type ExternalEvent,
-  type Model,
-  type Property,
-  type Sent,
-  stateText,
+import type {
+  EventOutcome,
+  ExternalEvent,
+  Model,
+  Property,
+  Sent,
 } from '../../../../src/tools/model-check/model.ts';
 
 /**

@@ -3,6 +3,7 @@ import type { Entry, Origin } from '../../../../machines/raft/events.ts';
 import type { RequestEvent, Submission } from '../../../../machines/requests/events.ts';
 import { requestMachine } from '../../../../machines/requests/request.machine.ts';
 import { Origins } from '../../../../src/core/replica/raft/origins.ts';
+import { stateText } from '../../../../src/core/runtime/plain-data.ts';
 import { createStepper } from '../../../../src/core/runtime/step.ts';
 import type {
   EventOutcome,
@@ -12,7 +13,7 @@ import type {
   Sent,
   Witness,
 } from '../../../../src/tools/model-check/model.ts';
-import { stateText, symmetries } from '../../../../src/tools/model-check/model.ts';
+import { symmetries } from '../../../../src/tools/model-check/model.ts';
 
 /**
  * A model of how each write is applied once. It has the `request` charts of the nodes that receive them, and the check

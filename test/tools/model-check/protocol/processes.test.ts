@@ -12,8 +12,8 @@ import { withoutConsole } from '../../../../src/core/host/virtual-globals.ts';
 import { type NodeSnapshots, protocol, rpc, send } from '../../../../src/core/maelstrom/protocol/index.ts';
 import { Prng } from '../../../../src/core/util/prng.ts';
 import {
+  ChartProcess,
   createCluster,
-  createProcess,
   type Input,
   NEW_NODE,
   type Process,
@@ -105,7 +105,7 @@ describe('a process that is rewound', () => {
     'behaves like a new one after the same inputs, with the seed %i',
     (seed) => {
       const prng = new Prng(seed);
-      const process = createProcess(cluster, 0, NEW_NODE, true);
+      const process = new ChartProcess(cluster, 0, NEW_NODE, true);
       take(process, START);
       const saved = [{ inputs: [START], rewind: process.checkpoint!() }];
       while (saved.length < 200) {
@@ -115,7 +115,7 @@ describe('a process that is rewound', () => {
           (name): Input => ({ type: 'timer', name }),
         );
         const input = prng.pick([...BODIES.map(toMessage), ...timers]);
-        const replayed = createProcess(cluster, 0, NEW_NODE, true);
+        const replayed = new ChartProcess(cluster, 0, NEW_NODE, true);
         for (const earlier of inputs) take(replayed, earlier);
         expect(take(process, input), JSON.stringify([...inputs, input])).toEqual(take(replayed, input));
         saved.push({ inputs: [...inputs, input], rewind: process.checkpoint!() });

@@ -8,7 +8,7 @@ import {
   Unavailable,
 } from '../../../../src/tools/simulator/stores/availability.ts';
 import { ConflictStoreRun } from '../../../../src/tools/simulator/stores/conflict-store-run.ts';
-import { LogRun, simulate } from '../../../../src/tools/simulator/stores/log-run.ts';
+import { LogRun } from '../../../../src/tools/simulator/stores/log-run.ts';
 import { SOAK } from '../../../support/more.ts';
 
 const NAMES = ['n1', 'n2', 'n3'];
@@ -126,13 +126,13 @@ describe('a simulated cluster serves its clients', () => {
     it('when its leader no longer receives messages', () => {
       // Links to the leader are cut in one direction from 34 s on, for longer than the limit.
       const nemesis = readNemesis('partition:one-way@0.1');
-      const { failure, leaderships } = simulate({
+      const { failure, leaderships } = new LogRun({
         ...drawOptions(2),
         ...CALM,
         nodes: 3,
         seconds: 41,
         nemesis,
-      });
+      }).run();
       expect(failure).toBeNull();
       expect(leaderships.length).toBeGreaterThan(1);
     });
@@ -141,7 +141,7 @@ describe('a simulated cluster serves its clients', () => {
     const load = { nodes: 3, seconds: 10, opsPerSecond: 60, concurrency: 10 };
     const nemesis = readNemesis('slow-disk:leader@1');
     const options = { ...drawOptions(1, 'lin-kv'), ...CALM, ...load, syncMs: 2, nemesis };
-    const { failure, stats } = simulate(options);
+    const { failure, stats } = new LogRun(options).run();
     expect(failure).toBeNull();
     expect(stats.faults['slow-disk']).toBeGreaterThan(0);
     expect(stats.served).toBe(stats.ok + stats.fail + stats.info);
@@ -149,7 +149,14 @@ describe('a simulated cluster serves its clients', () => {
 
   it('with all its nodes after one has returned with an empty disk', () => {
     const nemesis = readNemesis('lost-disk@0.5');
-    const { failure } = simulate({ ...drawOptions(3), ...CALM, nodes: 3, seconds: 10, syncMs: 2, nemesis });
+    const { failure } = new LogRun({
+      ...drawOptions(3),
+      ...CALM,
+      nodes: 3,
+      seconds: 10,
+      syncMs: 2,
+      nemesis,
+    }).run();
     expect(failure).toBeNull();
   });
 
@@ -165,14 +172,14 @@ describe('a simulated cluster serves its clients', () => {
         valueBytes: 100_000,
       };
       const nemesis = readNemesis('bandwidth:5');
-      const { failure } = simulate({
+      const { failure } = new LogRun({
         ...drawOptions(2, 'lin-kv'),
         ...CALM,
         ...load,
         nodes: 3,
         syncMs: 2,
         nemesis,
-      });
+      }).run();
       expect(failure).toBeNull();
     }, 600_000);
 });

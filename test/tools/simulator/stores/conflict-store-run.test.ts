@@ -11,7 +11,7 @@ import {
   replayCommand,
   type SimulationOptions,
 } from '../../../../src/tools/simulator/options.ts';
-import { simulateConflictStore } from '../../../../src/tools/simulator/stores/conflict-store-run.ts';
+import { ConflictStoreRun } from '../../../../src/tools/simulator/stores/conflict-store-run.ts';
 import { SOAK, soakOnly } from '../../../support/more.ts';
 
 // `npx tsx src/tools/cli/main.ts sim --workload lww-kv --test-count 2000` does the same with any number of seeds.
@@ -26,10 +26,10 @@ const drawn = (seed: number, more: Partial<SimulationOptions> = {}): SimulationO
 describe('the conflict store under every fault', () => {
   it('counts the lost writes in the verdict of its trace', () => {
     let last: unknown;
-    const { verdict } = simulateConflictStore(drawn(FIRST_SEED, { mode: 'lww' }), undefined, (record) => {
+    const { verdict } = new ConflictStoreRun(drawn(FIRST_SEED, { mode: 'lww' }), undefined, (record) => {
       last = record;
       return true;
-    });
+    }).run();
     const { lost } = verdict.details.survival as LostWritesResult;
     expect(lost).toBeGreaterThan(0);
     expect(last).toMatchObject({ kind: 'verdict', verdict: 'ok', lostWrites: lost });
@@ -37,7 +37,7 @@ describe('the conflict store under every fault', () => {
 
   it('keeps its guarantees for the first seeds', () => {
     for (const options of [1, 2, ...soakOnly(3, 4, 5, 6)].map((seed) => drawn(seed)))
-      expect(simulateConflictStore(options).failure, replayCommand(options)).toBeNull();
+      expect(new ConflictStoreRun(options).run().failure, replayCommand(options)).toBeNull();
   });
 
   if (SOAK)
@@ -45,7 +45,7 @@ describe('the conflict store under every fault', () => {
       const met = new Set<string>();
       const lost = { lww: 0, vv: 0 };
       for (let seed = FIRST_SEED; seed < FIRST_SEED + SEEDS; seed += 1) {
-        const { failure, options, stats, verdict } = simulateConflictStore(drawn(seed));
+        const { failure, options, stats, verdict } = new ConflictStoreRun(drawn(seed)).run();
         expect(failure, replayCommand(options)).toBeNull();
         const { mode } = options;
         const survival = verdict.details.survival as LostWritesResult;
@@ -80,14 +80,14 @@ describe('the conflict store under every fault', () => {
       for (const seed of [1, 2, 3]) {
         const small = { nodes: 3, opsPerSecond: 20, keys: 10, seconds: 6, tombstoneGraceMs: 100 };
         const options = drawn(seed, { ...small, mode: 'vv', nemesis: readNemesis(faults) });
-        expect(simulateConflictStore(options).failure, replayCommand(options)).toBeNull();
+        expect(new ConflictStoreRun(options).run().failure, replayCommand(options)).toBeNull();
       }
     },
   );
 
   it('is deterministic, down to every message', () => {
     const [first, again, other] = [7, 7, 8].map((seed) =>
-      simulateConflictStore(drawn(seed, { nodes: 3, seconds: 2 })),
+      new ConflictStoreRun(drawn(seed, { nodes: 3, seconds: 2 })).run(),
     );
     expect(again?.traceHash).toBe(first?.traceHash);
     expect(other?.traceHash).not.toBe(first?.traceHash);
@@ -101,7 +101,7 @@ describe('the conflict store under every fault', () => {
       tombstoneGraceMs: 100,
       gossipIntervalMs: 50,
     });
-    const { failure, stats } = simulateConflictStore(options);
+    const { failure, stats } = new ConflictStoreRun(options).run();
     expect(failure, replayCommand(options)).toBeNull();
     expect(stats.tombstones[1]).toBe(0);
   });
@@ -120,14 +120,14 @@ describe.each(['lww', 'vv'] as const)('sessions in mode %s', (mode) => {
   });
 
   it('read their writes while messages are lost and clocks jump', () => {
-    const { failure, stats } = simulateConflictStore(lossy);
+    const { failure, stats } = new ConflictStoreRun(lossy).run();
     expect(failure, replayCommand(lossy)).toBeNull();
     expect(stats.sessionChecks).toBeGreaterThan(10);
   });
 
   it('write nothing in a run of moves alone', () => {
     const moves = readMoves('700:writer:100');
-    const { failure, stats } = simulateConflictStore({ ...lossy, seconds: 3, opsPerSecond: 0, moves });
+    const { failure, stats } = new ConflictStoreRun({ ...lossy, seconds: 3, opsPerSecond: 0, moves }).run();
     expect(stats.ok).toBeGreaterThan(10);
     expect([failure, stats.sessionChecks]).toEqual([null, 0]);
   });
@@ -147,7 +147,7 @@ describe.each(['lww', 'vv'] as const)('sessions in mode %s', (mode) => {
     plant();
     let failure: string | null = null;
     for (let seed = 1; seed <= 30 && failure === null; seed += 1)
-      failure = simulateConflictStore({ ...lossy, seed }).failure;
+      failure = new ConflictStoreRun({ ...lossy, seed }).run().failure;
     expect(failure).toMatch(/a session reads its latest write/);
   });
 });

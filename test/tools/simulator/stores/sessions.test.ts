@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import type { IndicesResult, SessionsResult } from '../../../../src/tools/histories/index.ts';
 import { CALM, drawOptions, replayCommand } from '../../../../src/tools/simulator/options.ts';
-import { type SimulationResult, simulate } from '../../../../src/tools/simulator/stores/log-run.ts';
+import { LogRun, type SimulationResult } from '../../../../src/tools/simulator/stores/log-run.ts';
 import { MORE, SOAK, soakOnly } from '../../../support/more.ts';
 
 /** Short runs of a cluster whose clients move between nodes and read from followers by token. */
@@ -26,7 +26,7 @@ describe('sessions keep their four guarantees', () => {
     it(`under the faults of seeds ${first} to ${first + GROUP - 1}`, () => {
       for (let seed = first; seed < first + GROUP; seed += 1) {
         const options = { ...drawOptions(seed, 'ryw-kv'), seconds: SECONDS };
-        const result = simulate(options);
+        const result = new LogRun(options).run();
         const told = [
           `replay: ${replayCommand(options)}`,
           ...result.verdict.anomalies.map(({ text }) => text),
@@ -49,7 +49,7 @@ describe('sessions keep their four guarantees', () => {
 
   it('without faults, in a run where each guarantee is checked often and every node serves reads', () => {
     const options = { ...drawOptions(1, 'ryw-kv'), nodes: 5, seconds: 5, concurrency: 10, opsPerSecond: 60 };
-    const { failure, verdict, history } = simulate({ ...options, ...CALM, maxDelayMs: 60 });
+    const { failure, verdict, history } = new LogRun({ ...options, ...CALM, maxDelayMs: 60 }).run();
     expect(failure).toBeNull();
     const { indices, sessions } = verdict.details as { indices: IndicesResult; sessions: SessionsResult };
     expect(indices.verdict).toBe('ok');
@@ -65,7 +65,7 @@ describe('a seed determines its run, also with sessions', () => {
   for (const seed of [2, ...soakOnly(3, 58)]) {
     it(`seed ${seed} gives the same trace and history twice`, () => {
       const options = { ...drawOptions(seed, 'ryw-kv'), seconds: 2 };
-      const [first, second] = [simulate(options), simulate(options)];
+      const [first, second] = [new LogRun(options).run(), new LogRun(options).run()];
       expect(second.traceHash).toBe(first.traceHash);
       expect(second.history).toEqual(first.history);
     });
@@ -77,6 +77,8 @@ describe('a seed determines its run, also with sessions', () => {
 
   it('a lin-kv run does not depend on the timeout of reads with a token', () => {
     const options = { ...drawOptions(7, 'lin-kv'), seconds: 1 };
-    expect(simulate({ ...options, rywWaitMs: 1 }).traceHash).toBe(simulate(options).traceHash);
+    expect(new LogRun({ ...options, rywWaitMs: 1 }).run().traceHash).toBe(
+      new LogRun(options).run().traceHash,
+    );
   });
 });

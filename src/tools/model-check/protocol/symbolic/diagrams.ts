@@ -1,4 +1,6 @@
-import { PairMap } from '../../tables.ts';
+import { sum } from 'd3-array';
+import { enlarge, PairMap } from '../../tables.ts';
+import { memoize } from '../tables.ts';
 
 /**
  * Sets of equally long vectors of integers, as multi-valued decision diagrams that skip no level (Kam et al.,
@@ -135,12 +137,9 @@ export class Diagrams {
 
   countVectors(node: number, known = new Map<number, number>()): number {
     if (node === EMPTY || node === UNIT) return node;
-    let count = known.get(node);
-    if (count !== undefined) return count;
-    count = 0;
-    for (const [, child] of this.listEdges(node)) count += this.countVectors(child, known);
-    known.set(node, count);
-    return count;
+    return memoize(known, node, () =>
+      sum(this.listEdges(node), ([, child]) => this.countVectors(child, known)),
+    );
   }
 
   #hasEdges(node: number, stackStart: number, length: number): boolean {
@@ -183,10 +182,4 @@ function hashWords(words: Int32Array, start: number, length: number): number {
     hash ^= hash >>> 15;
   }
   return hash;
-}
-
-function enlarge(words: Int32Array, neededLength: number): Int32Array<ArrayBuffer> {
-  const larger = new Int32Array(2 * neededLength);
-  larger.set(words);
-  return larger;
 }

@@ -1,4 +1,5 @@
 import { guardText } from '../../../../core/runtime/introspection/labels.ts';
+import { listOf } from '../../../../core/runtime/introspection/machines.ts';
 import type { ChartModel } from '../../../../core/runtime/introspection/model.ts';
 import { formatKey, quote } from '../../../../core/util/javascript.ts';
 import { isFields } from '../../../../core/wire/values.ts';
@@ -237,11 +238,6 @@ function mayOverlap(descriptor: string, other: string): boolean {
 
 function isGuarded(transition: unknown): boolean {
   return isFields(transition) && transition.guard !== undefined;
-}
-
-/** A field of a config, which may be missing, one value or a list. */
-function listOf(written: unknown): readonly unknown[] {
-  return written === undefined ? [] : [written].flat();
 }
 
 /** The names that need an implementation, exactly as a config has them. */

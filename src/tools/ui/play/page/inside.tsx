@@ -1,9 +1,9 @@
 import type { StateValue } from '../../../../core/trace/format.ts';
+import { formatSeconds } from '../../../../core/util/format.ts';
 import { inWords } from '../../../../core/util/usage.ts';
 import type { SimulatedHost } from '../../../simulator/host.ts';
 import { COLUMNS, LogGrid } from '../../inspect/page/log-grid.tsx';
 import { Overview } from '../../inspect/page/overview.tsx';
-import { virtualTimeText } from '../labels.ts';
 import { compactedIndexOf, lastEntriesOf, valuesOf } from '../node-contents.ts';
 import type { PlayNote, Seen } from '../session.ts';
 import type { Props } from './view.ts';
@@ -146,7 +146,7 @@ export function Notes({
       {notes.map((note, place) => (
         <li key={place} class={`${note.kind} ${marked.includes(note) ? 'marked' : ''}`}>
           <button type="button" class="quiet" title="go to this moment" onClick={() => game.seek(note.atMs)}>
-            {virtualTimeText(note.atMs)}
+            {formatSeconds(note.atMs, 3)}
           </button>
           <span>
             {note.text}{' '}

@@ -1,5 +1,5 @@
+import { formatSeconds } from '../../../../core/util/format.ts';
 import { speedText, Transport } from '../../inspect/page/playback-buttons.tsx';
-import { virtualTimeText } from '../labels.ts';
 import type { Props } from './view.ts';
 
 const SPEEDS = [0, 0.01, 0.02, 0.1, 0.25, 1, 10, 100];
@@ -33,7 +33,7 @@ export function Player({ game }: Props) {
           jump={(direction) => game.step(direction, false)}
         />
         <span class="now grow">
-          {virtualTimeText(game.shownMs)}
+          {formatSeconds(game.shownMs, 3)}
           {game.soughtMs === null ? '' : ' …'}
         </span>
         <select
@@ -66,7 +66,7 @@ export function Player({ game }: Props) {
         <input
           type="range"
           aria-label="time"
-          aria-valuetext={virtualTimeText(game.shownMs)}
+          aria-valuetext={formatSeconds(game.shownMs, 3)}
           max={furthest.run.isOver ? endMs : endMs - 1}
           value={Math.min(endMs, game.soughtMs ?? session.nowMs)}
           onPointerDown={() => game.pause()}

@@ -1,6 +1,6 @@
+import { formatSeconds } from '../../../../core/util/format.ts';
 import { createDiagnosis, findFailedMs } from '../../../shrink/failure.ts';
 import { headlineText } from '../../../workloads/workload.ts';
-import { virtualTimeText } from '../labels.ts';
 import type { Props } from './view.ts';
 
 /** How the run ends, as soon as that is known. */
@@ -37,7 +37,7 @@ export function VerdictPanel({ game }: Props) {
       </details>
       {diagnosis === null ? null : (
         <button type="button" class="main" onClick={() => game.seek(findFailedMs(run, result))}>
-          Go to the failure at {virtualTimeText(diagnosis.t)}
+          Go to the failure at {formatSeconds(diagnosis.t, 3)}
         </button>
       )}
     </section>
