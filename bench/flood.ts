@@ -8,7 +8,7 @@ import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { fileURLToPath } from 'node:url';
 import { sleep } from '../src/core/host/clock.ts';
-import { newToken } from '../src/core/host/token.ts';
+import { randomSecret } from '../src/core/host/entropy.ts';
 import { numberOption, UsageError } from '../src/core/util/usage.ts';
 import { ServedCluster } from '../test/server/served-cluster.ts';
 import { createAuthority } from '../test/support/certificates.ts';
@@ -41,7 +41,7 @@ const PORTS = ['none', 'http', 'https', 'hook', 'peer', 'etcd', 'open-etcd'] as 
 type Port = (typeof PORTS)[number];
 const IDS = ['n1', 'n2', 'n3'];
 const CLIENTS = 100;
-const TOKEN = newToken();
+const TOKEN = randomSecret();
 const pathOf = (file: string) => fileURLToPath(new URL(file, import.meta.url));
 const usesTls = (port: Port) => port === 'https' || port === 'peer' || port === 'etcd';
 

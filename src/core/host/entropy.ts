@@ -1,4 +1,4 @@
-import { randomBytes } from 'node:crypto';
+import { randomBytes, randomInt } from 'node:crypto';
 
 /** A fresh seed: a random unsigned 32-bit integer from the operating system. */
 export function freshSeed(): number {
@@ -12,13 +12,7 @@ const ID_LENGTH = 10;
 
 /** A random name for one incarnation of a node, or for one import. */
 export function randomId(): string {
-  let name = '';
-  while (name.length < ID_LENGTH) {
-    // 252 is the greatest multiple of 36 in a byte. Higher values would make some letters more frequent.
-    for (const byte of randomBytes(ID_LENGTH))
-      if (byte < 252 && name.length < ID_LENGTH) name += (byte % 36).toString(36);
-  }
-  return name;
+  return Array.from({ length: ID_LENGTH }, () => randomInt(36).toString(36)).join('');
 }
 
 /** A random secret of 256 bits, in Base64 for URLs. */

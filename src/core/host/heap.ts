@@ -1,6 +1,7 @@
 import { PerformanceObserver } from 'node:perf_hooks';
 import { getHeapSpaceStatistics, getHeapStatistics, setFlagsFromString } from 'node:v8';
 import { freshSeed } from './entropy.ts';
+import { readOldSpaceOption } from './memory.ts';
 
 /** The young generation stops growing when both its halves together have this size. Steps allocate more than writes of keys. */
 const YOUNG_BYTES = { actors: 30 * 1024 * 1024, grpc: 30 * 1024 * 1024, keys: 15 * 1024 * 1024 } as const;
@@ -8,13 +9,10 @@ const GROWTH_PERCENT = { actors: 200, grpc: 100, keys: 40 } as const;
 const BUFFER_POOL_BYTES = 64 * 1024;
 
 /** The limit of the heap for long-lived data. V8's own figure includes the young generation: 192 MiB on Node 24. */
-export const HEAP_LIMIT_BYTES = Math.min(getHeapStatistics().heap_size_limit, readOldSpaceOption());
-
-function readOldSpaceOption(): number {
-  const options = [process.env.NODE_OPTIONS, ...process.execArgv].join(' ');
-  const mebibytes = [...options.matchAll(/--max[-_]old[-_]space[-_]size=(\d+)/g)].at(-1)?.[1];
-  return Number(mebibytes) * 1024 * 1024 || Number.POSITIVE_INFINITY;
-}
+export const HEAP_LIMIT_BYTES = Math.min(
+  getHeapStatistics().heap_size_limit,
+  readOldSpaceOption() || Number.POSITIVE_INFINITY,
+);
 
 /** Sets V8's garbage collector for a node of `actorum serve` (measured with `npm run bench -- peers`). */
 export function tuneHeap(load: keyof typeof YOUNG_BYTES): void {

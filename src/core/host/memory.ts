@@ -9,11 +9,15 @@ export function residentBytes(): number {
   return process.memoryUsage.rss();
 }
 
+/** The bytes that the last `--max-old-space-size` gives; NaN without that option. */
+export function readOldSpaceOption(): number {
+  const flags = [process.env.NODE_OPTIONS, ...process.execArgv].join(' ');
+  return Number(/.*--max[-_]old[-_]space[-_]size=(\d+)/.exec(flags)?.[1]) * 2 ** 20;
+}
+
 /** V8's `heap_size_limit` includes a young generation of up to 192 MiB, which cannot hold lasting objects. */
 export function readOldSpaceLimit(): number {
-  const flags = [process.env.NODE_OPTIONS, ...process.execArgv].join(' ');
-  const megabytes = /.*--max[-_]old[-_]space[-_]size=(\d+)/.exec(flags)?.[1];
-  return Number(megabytes) * 2 ** 20 || 0.85 * getHeapStatistics().heap_size_limit;
+  return readOldSpaceOption() || 0.85 * getHeapStatistics().heap_size_limit;
 }
 
 /** Reading it takes several system calls. */

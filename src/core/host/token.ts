@@ -1,8 +1,4 @@
-import { createHash, createHmac, randomBytes, timingSafeEqual } from 'node:crypto';
-
-export function newToken(): string {
-  return randomBytes(32).toString('base64url');
-}
+import { createHash, createHmac, timingSafeEqual } from 'node:crypto';
 
 /** What a token allows. Each permission includes those before it. */
 export const RIGHTS = ['metrics', 'read', 'write', 'admin'] as const;

@@ -1,7 +1,7 @@
 import { DelayLine } from '../host/delay-line.ts';
 import type { Diagnosis, TraceRecord, TraceSink, VerdictRecord } from './format.ts';
 import { parseHeader, parseRecord } from './reader.ts';
-import { Tracer } from './tracer.ts';
+import { roundTime, Tracer } from './tracer.ts';
 
 /** The receiver of a run's trace. */
 export type TraceTarget = {
@@ -60,7 +60,7 @@ export class RunTrace {
       this.take({ kind: 'dropped', t: this.#sinceStartMs(), count: 1, node });
       return;
     }
-    const t = Math.round((record.t + offsetMs) * 1000) / 1000;
+    const t = roundTime(record.t + offsetMs);
     this.take(record.kind === 'dropped' ? { ...record, t, node } : { ...record, t });
   };
 

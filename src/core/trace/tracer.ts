@@ -57,12 +57,10 @@ export class Tracer {
       node,
       actor: actor,
       chart,
-      event: boundedFields(event) as StepRecord['event'],
+      event: boundedBody(event),
       state: value,
       ...contextOf(known, context, isProtocolActor(actor)),
-      ...(effects.length === 0
-        ? {}
-        : { effects: effects.map((effect) => boundedFields(effect)) as StepRecord['effects'] & object }),
+      ...(effects.length > 0 && { effects: effects.map(boundedBody) }),
       ...(step.isIgnored && status === 'active' && { ignored: true }),
       ...(step.timers && { timers: listTimers(step.timers.keys()) }),
       ...(status === 'active' ? {} : { ended: true }),
@@ -78,7 +76,7 @@ export class Tracer {
    * @returns its id, for `received` and `lost`
    */
   sent(from: string, to: string, body: Typed): number {
-    const id = this.#newId();
+    const id = this.#nextId++;
     this.#sink({ kind: 'send', t: this.#t(), id, from, to, body: boundedBody(body) });
     return id;
   }
@@ -90,7 +88,7 @@ export class Tracer {
 
   /** Records that a message has arrived, which another process has sent. */
   heard(from: string, to: string, body: Typed): void {
-    this.#sink({ kind: 'receive', t: this.#t(), id: this.#newId(), from, to, body: boundedBody(body) });
+    this.#sink({ kind: 'receive', t: this.#t(), id: this.#nextId++, from, to, body: boundedBody(body) });
   }
 
   lost(id: number, why: LostRecord['why']): void {
@@ -126,11 +124,6 @@ export class Tracer {
     this.#charts.set(machine, id);
     this.chart(id, definition);
     return id;
-  }
-
-  #newId(): number {
-    this.#nextId += 1;
-    return this.#nextId - 1;
   }
 
   #t(): number {

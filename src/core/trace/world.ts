@@ -191,19 +191,10 @@ export function worldFromJson({ nodes, ...more }: WorldJson): TraceWorld {
  * The ids of all active states, the outermost first. They begin with the id of the chart: `raft`, `raft.leader`, …
  */
 export function activeIds(chart: string, state: StateValue): string[] {
-  const ids = [chart];
-  const walk = (prefix: string, value: StateValue | undefined) => {
-    if (value === undefined) return;
-    if (typeof value === 'string') {
-      if (value !== '') ids.push(`${prefix}.${formatStatePath([value])}`);
-      return;
-    }
-    for (const [key, inner] of Object.entries(value)) {
-      const id = `${prefix}.${formatStatePath([key])}`;
-      ids.push(id);
-      walk(id, inner);
-    }
-  };
-  walk(chart, state);
-  return ids;
+  if (typeof state === 'string')
+    return state === '' ? [chart] : [chart, `${chart}.${formatStatePath([state])}`];
+  const below = Object.entries(state).map(([key, inner = '']) =>
+    activeIds(`${chart}.${formatStatePath([key])}`, inner),
+  );
+  return [chart, ...below.flat()];
 }

@@ -16,7 +16,7 @@ import {
 } from 'rxjs';
 import { ERROR } from '../../../machines/error-codes.ts';
 import { monotonicMs } from '../../core/host/clock.ts';
-import { newToken } from '../../core/host/token.ts';
+import { randomSecret } from '../../core/host/entropy.ts';
 import { formatMs, shortened } from '../../core/util/format.ts';
 import { UsageError } from '../../core/util/usage.ts';
 import { command, flagOf, parse, repeated } from '../../tools/cli/command.ts';
@@ -119,7 +119,7 @@ class Reloader {
   readonly #nodes = new Set<DevNode>();
   readonly #watchers = new Map<string, FSWatcher>();
   /** It lets the console pass the `authorize` hook of the application. */
-  readonly #token = newToken();
+  readonly #token = randomSecret();
   #url = '';
   #hasHook = false;
   #files = new Set<string>();

@@ -6,8 +6,7 @@ import { runAfterChanges } from '../../core/host/run-after-changes.ts';
 import { isProtocol } from '../../core/maelstrom/protocol/load.ts';
 import { machinesIn, withChildMachines } from '../../core/runtime/introspection/machines.ts';
 import { modelOf, type Subject } from '../../core/runtime/introspection/model.ts';
-import { messageOf } from '../../core/util/format.ts';
-import { UsageError } from '../../core/util/usage.ts';
+import { UsageError, writing } from '../../core/util/usage.ts';
 import type { OutputFile } from '../ui/charts/formats/format.ts';
 import { FORMATS } from '../ui/charts/formats/index.ts';
 import { overviewOf } from '../ui/charts/overview.ts';
@@ -135,18 +134,10 @@ function withUniqueNames(subjects: readonly Subject[]): Subject[] {
 }
 
 function write(folder: string, files: readonly OutputFile[]): void {
-  try {
-    mkdirSync(folder, { recursive: true });
-    for (const { name, content } of files) {
-      const path = join(folder, name);
-      writeFileSync(path, content);
-      process.stdout.write(`${path}\n`);
-    }
-  } catch (error) {
-    const reason = messageOf(error);
-    throw new UsageError(
-      `--out is "${folder}", which cannot be written to: ${reason}`,
-      'choose another folder',
-    );
+  writing('--out', folder, () => mkdirSync(folder, { recursive: true }), 'directory');
+  for (const { name, content } of files) {
+    const path = join(folder, name);
+    writing('--out', folder, () => writeFileSync(path, content), 'directory');
+    process.stdout.write(`${path}\n`);
   }
 }

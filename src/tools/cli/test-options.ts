@@ -236,9 +236,9 @@ function readNodes({ nodeCount, nodes, node = [], nodesFile = [] }: TestArgument
   if (nodeCount !== undefined) return Array.from({ length: nodeCount }, (_, index) => `n${index}`);
   const listed = Number.isNaN(Number(nodes))
     ? (nodes?.split(',') ?? [])
-    : freshNames([], numberOption('--nodes', nodes!, { min: 1, max: MAX_NODES, whole: true }));
+    : nameNodes(numberOption('--nodes', nodes!, { min: 1, max: MAX_NODES, whole: true }));
   const list = [...nodesFile, ...listed, ...node].map((name) => name.trim());
-  if (list.length === 0) return freshNames([], defaultCount);
+  if (list.length === 0) return nameNodes(defaultCount);
   const isBad = (name: string, index: number): boolean =>
     !/^[\w.-]+$/.test(name) ||
     /^c\d+$/.test(name) ||

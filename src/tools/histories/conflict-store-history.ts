@@ -1,6 +1,6 @@
-import { HistoryError, type HistoryEvent, type Json } from './history.ts';
+import type { HistoryEvent, Json } from './history.ts';
 import { canonicalJson, show } from './json.ts';
-import { operations, placeOf, type RecordedOperation } from './operations.ts';
+import { invalid, operations, type RecordedOperation } from './operations.ts';
 
 /**
  * Extracts the writes and reads from the history of a conflict store: what each client wrote, what it had read
@@ -74,11 +74,7 @@ export function storeHistory(events: readonly HistoryEvent[]): StoreHistory {
         continue;
       }
       if (writes.has(id)) {
-        throw new HistoryError(
-          placeOf(invocation),
-          'value',
-          `is ${show(invocation.value)}, the same as in another write`,
-        );
+        throw invalid(invocation, 'value', `is ${show(invocation.value)}, the same as in another write`);
       }
       const acknowledged = outcome === 'ok';
       const { ts } = completion ?? {};

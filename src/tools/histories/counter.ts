@@ -1,6 +1,6 @@
-import { HistoryError, type HistoryEvent } from './history.ts';
+import type { HistoryEvent } from './history.ts';
 import { show } from './json.ts';
-import { operations, placeOf, type RecordedOperation } from './operations.ts';
+import { invalid, operations, type RecordedOperation } from './operations.ts';
 import { type CheckResult, contradiction, type Evidence, nodeOf, Problems } from './problems.ts';
 
 /** The integers from `least` to `most`, inclusive. */
@@ -70,5 +70,5 @@ function textOf(ranges: readonly CounterRange[]): string {
 
 function integerOf(event: HistoryEvent): number {
   if (Number.isInteger(event.value)) return event.value as number;
-  throw new HistoryError(placeOf(event), 'value', `is ${show(event.value)}; it must be an integer`);
+  throw invalid(event, 'value', `is ${show(event.value)}; it must be an integer`);
 }

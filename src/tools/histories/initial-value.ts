@@ -1,6 +1,6 @@
-import { HistoryError, type HistoryEvent, type Json } from './history.ts';
+import type { HistoryEvent, Json } from './history.ts';
 import { canonicalJson, show } from './json.ts';
-import { operations, placeOf } from './operations.ts';
+import { invalid, operations } from './operations.ts';
 
 /** Histories of registers that do not start empty, as many of Jepsen's tests have them. */
 
@@ -52,7 +52,7 @@ export function* withEmptyRegisters(events: Iterable<HistoryEvent>, initial: Jso
       if (value === 0) keysWithZero.add(canonicalJson(key));
       if (!isInitial(value)) continue;
       const problem = `writes ${show(initial)}, the initial value; each value of a register must be new`;
-      throw new HistoryError(placeOf(event), 'value', problem);
+      throw invalid(event, 'value', problem);
     }
     if (event.type !== 'ok' || !Array.isArray(event.value)) {
       yield event;

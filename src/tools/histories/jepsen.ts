@@ -1,5 +1,5 @@
 import { EVENT_TYPES, type EventType, HistoryError, type HistoryEvent, type Json } from './history.ts';
-import { show } from './json.ts';
+import { isMap, show } from './json.ts';
 import type { HistoryRecord } from './records.ts';
 
 /**
@@ -149,10 +149,6 @@ export function withFinalRead(events: readonly HistoryEvent[]): readonly History
 
 function isPair(value: Json | undefined): value is readonly [Json, Json] {
   return Array.isArray(value) && value.length === 2;
-}
-
-function isMap(value: Json | undefined): value is Fields {
-  return typeof value === 'object' && value !== null && !Array.isArray(value);
 }
 
 function textOf(value: Json): string {

@@ -5,9 +5,9 @@ import type { Json } from './history.ts';
  * version, so that an error in the checked system's comparison cannot hide itself.
  */
 export function canonicalJson(value: Json): string {
-  if (value === null || typeof value !== 'object') return JSON.stringify(value);
   if (Array.isArray(value)) return `[${value.map(canonicalJson).join(',')}]`;
-  const members = Object.entries(value as { readonly [name: string]: Json })
+  if (!isMap(value)) return JSON.stringify(value);
+  const members = Object.entries(value)
     .sort(([a], [b]) => (a < b ? -1 : 1))
     .map(([name, member]) => `${JSON.stringify(name)}:${canonicalJson(member)}`);
   return `{${members.join(',')}}`;
@@ -16,6 +16,10 @@ export function canonicalJson(value: Json): string {
 /** A key for maps that is the same for equal values. Numbers, the usual case, need no text. */
 export function identity(value: Json): number | string {
   return typeof value === 'number' ? value : canonicalJson(value);
+}
+
+export function isMap(value: Json | undefined): value is { readonly [name: string]: Json } {
+  return typeof value === 'object' && value !== null && !Array.isArray(value);
 }
 
 const SHOWN_LENGTH = 80;

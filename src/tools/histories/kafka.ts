@@ -1,6 +1,6 @@
-import { HistoryError, type HistoryEvent, type Json } from './history.ts';
+import type { HistoryEvent, Json } from './history.ts';
 import { identity, show } from './json.ts';
-import { operations, placeOf, type RecordedOperation } from './operations.ts';
+import { invalid, operations, type RecordedOperation } from './operations.ts';
 import { type CheckResult, contradiction, type Evidence, Problems } from './problems.ts';
 
 /** An offset for each key. */
@@ -114,7 +114,7 @@ function claimOf(entry: unknown, operation: RecordedOperation): Claim {
   if (Array.isArray(entry) && Number.isInteger(entry[0]))
     return { offset: entry[0], message: entry[1], operation };
   const problem = `has ${show(entry)}; it must be [offset, message]`;
-  throw new HistoryError(placeOf(operation.completion!), 'value', problem);
+  throw invalid(operation.completion!, 'value', problem);
 }
 
 function startOf({ invocation }: RecordedOperation, key: string): number {

@@ -1,3 +1,4 @@
+import { group } from 'd3-array';
 import {
   describeWrite,
   type StoreHistory,
@@ -63,8 +64,7 @@ export function explainLosses(
 ): Loss[] {
   const rivals = rivalsByKey(writes);
   const held = new Map(finals.flatMap(({ key, values }) => [...values].map((id) => [key, writes.get(id)])));
-  const readsByKey = new Map(reads.map(({ key }) => [key, [] as StoreRead[]]));
-  for (const read of reads) readsByKey.get(read.key)?.push(read);
+  const readsByKey = group(reads, ({ key }) => key);
   const losses = lost.map((write) => {
     if (write.ts === undefined) return lostWithoutTimestamp(write, readsByKey.get(write.key) ?? [], writes);
     const [earlier, later] = winnersOf(write, rivals.get(write.key) ?? [], writes);

@@ -1,3 +1,4 @@
+import { group } from 'd3-array';
 import { canonicalJson } from './json.ts';
 import type { RecordedOperation } from './operations.ts';
 import { NEED, type RegisterStep, stepOf } from './register.ts';
@@ -29,7 +30,7 @@ export class ObservedVersions {
    */
   constructor(all: readonly RecordedOperation[]) {
     const shown = highestShownBefore(all);
-    const byKey = new Map<string, LoggedVersion[]>();
+
     for (const operation of all) {
       const step = stepOf(operation.f === 'ryw_read' ? { ...operation, f: 'read' } : operation);
       if (step === undefined) continue;
@@ -37,13 +38,9 @@ export class ObservedVersions {
         this.#observations.set(operation, { ...step, operation });
       }
       const version = versionOf(step, shown.get(operation));
-      if (version === undefined) continue;
-      this.#versions.set(operation, version);
-      const name = canonicalJson(operation.key);
-      const versions = byKey.get(name);
-      if (versions === undefined) byKey.set(name, [version]);
-      else versions.push(version);
+      if (version !== undefined) this.#versions.set(operation, version);
     }
+    const byKey = group(this.#versions.values(), ({ operation }) => canonicalJson(operation!.key));
     for (const [name, versions] of byKey) this.#keys.set(name, new KeyVersions(versions));
     for (const step of this.#observations.values()) this.#learnFrom(step);
   }

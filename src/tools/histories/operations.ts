@@ -46,7 +46,7 @@ export function* streamOperations(events: Iterable<HistoryEvent>, haveKeys: bool
     const current = open.get(event.process);
     if (event.type === 'invoke') {
       if (haveKeys && event.key === undefined)
-        throw new HistoryError(placeOf(event), 'key', 'is missing; an invocation names its register');
+        throw invalid(event, 'key', 'is missing; an invocation names its register');
       checkInvocation(event, current);
       const pair: Pair = { position, invocation: event, completion: undefined };
       position += 1;
@@ -72,23 +72,19 @@ export function toOperation({ invocation, completion }: Omit<Pair, 'position'>):
 
 function checkPlace(event: HistoryEvent, previous: HistoryEvent | undefined): void {
   if (!Number.isInteger(event.index) || event.index < 0) {
-    throw new HistoryError(placeOf(event), 'index', `is ${show(event.index)}; it must be an integer from 0`);
+    throw invalid(event, 'index', `is ${show(event.index)}; it must be an integer from 0`);
   }
   if (!Number.isFinite(event.timeMs)) {
-    throw new HistoryError(
-      placeOf(event),
-      'timeMs',
-      `is ${String(event.timeMs)}; it must be a finite number`,
-    );
+    throw invalid(event, 'timeMs', `is ${String(event.timeMs)}; it must be a finite number`);
   }
   if (previous === undefined) return;
   if (event.index <= previous.index) {
     const problem = `does not follow the index before it, ${previous.index}; indexes strictly increase`;
-    throw new HistoryError(placeOf(event), 'index', problem);
+    throw invalid(event, 'index', problem);
   }
   if (event.timeMs < previous.timeMs) {
     const problem = `is ${event.timeMs}, before the ${previous.timeMs} of event ${previous.index}; time never steps back`;
-    throw new HistoryError(placeOf(event), 'timeMs', problem);
+    throw invalid(event, 'timeMs', problem);
   }
 }
 
@@ -96,8 +92,8 @@ function checkInvocation(event: HistoryEvent, current: Pair | undefined): void {
   checkIndex(event, 'token');
   if (current === undefined) return;
   const began = `${current.invocation.f} of event ${current.invocation.index}`;
-  throw new HistoryError(
-    placeOf(event),
+  throw invalid(
+    event,
     'process',
     current.completion === undefined
       ? `is ${event.process}, whose ${began} is still open; a process does one thing at a time`
@@ -107,31 +103,19 @@ function checkInvocation(event: HistoryEvent, current: Pair | undefined): void {
 
 function checkCompletion(event: HistoryEvent, current: Pair | undefined): void {
   if (current === undefined || current.completion !== undefined) {
-    throw new HistoryError(
-      placeOf(event),
-      'process',
-      `is ${event.process}, which has no open operation to complete`,
-    );
+    throw invalid(event, 'process', `is ${event.process}, which has no open operation to complete`);
   }
   const { index, f, key } = current.invocation;
   if (event.f !== f) {
-    throw new HistoryError(placeOf(event), 'f', `is ${show(event.f)}, but event ${index} began a ${show(f)}`);
+    throw invalid(event, 'f', `is ${show(event.f)}, but event ${index} began a ${show(f)}`);
   }
   if (event.key !== undefined && canonicalJson(event.key) !== canonicalJson(key as Json)) {
-    throw new HistoryError(
-      placeOf(event),
-      'key',
-      `is ${show(event.key)}, but event ${index} began on ${show(key)}`,
-    );
+    throw invalid(event, 'key', `is ${show(event.key)}, but event ${index} began on ${show(key)}`);
   }
   const { session } = current.invocation;
   if (event.session !== undefined && event.session !== session) {
     const began = session === undefined ? 'in no session' : `in ${show(session)}`;
-    throw new HistoryError(
-      placeOf(event),
-      'session',
-      `is ${show(event.session)}, but event ${index} began ${began}`,
-    );
+    throw invalid(event, 'session', `is ${show(event.session)}, but event ${index} began ${began}`);
   }
   checkIndex(event, 'shownIndex');
 }
@@ -140,12 +124,13 @@ function checkCompletion(event: HistoryEvent, current: Pair | undefined): void {
 function checkIndex(event: HistoryEvent, field: 'token' | 'shownIndex'): void {
   const index = event[field];
   if (index === undefined || (Number.isSafeInteger(index) && index >= 0)) return;
-  throw new HistoryError(placeOf(event), field, `is ${show(index)}; it must be an integer from 0`);
+  throw invalid(event, field, `is ${show(index)}; it must be an integer from 0`);
 }
 
-/** Names an event in error messages. */
-export function placeOf(event: HistoryEvent): string {
-  return `event ${show(event.index)} (process ${show(event.process)}, ${event.type} ${event.f})`;
+/** The error for a field of an event. */
+export function invalid(event: HistoryEvent, field: string, problem: string): HistoryError {
+  const place = `event ${show(event.index)} (process ${show(event.process)}, ${event.type} ${event.f})`;
+  return new HistoryError(place, field, problem);
 }
 
 /** `client c3`, as the nodes know it; `process 2` in a history that has no names of clients. */

@@ -1,6 +1,6 @@
 import { parseEDNString } from 'edn-data';
 import { HistoryError, type Json } from './history.ts';
-import { show } from './json.ts';
+import { isMap, show } from './json.ts';
 
 /**
  * Cuts the text of a history into its records: maps of EDN or objects of JSON, bare or in one list. Libraries parse
@@ -165,8 +165,7 @@ class Scanner {
     } catch (error) {
       throw this.#error(start, `is not ${isJson ? 'JSON' : 'EDN'}: ${(error as Error).message}`);
     }
-    if (value === undefined || (typeof value === 'object' && value !== null && !Array.isArray(value)))
-      return value as HistoryRecord['fields'] | undefined;
+    if (value === undefined || isMap(value)) return value;
     const problem = `is ${show(value)}; an event is a JSON object or an EDN map`;
     const advice = TEXT_FORM.test(this.#text.slice(start, start + SEARCHED_CHARACTERS))
       ? `This is Jepsen's text form (history.txt, or a log), which cannot be read. Use the history.edn of the same run, with events such as ${EXAMPLE}`

@@ -1,12 +1,6 @@
-import {
-  HistoryError,
-  type HistoryEvent,
-  type Json,
-  KEY_DOES_NOT_EXIST,
-  PRECONDITION_FAILED,
-} from './history.ts';
+import { type HistoryEvent, type Json, KEY_DOES_NOT_EXIST, PRECONDITION_FAILED } from './history.ts';
 import { canonicalJson, show } from './json.ts';
-import { placeOf, type RecordedOperation } from './operations.ts';
+import { invalid, type RecordedOperation } from './operations.ts';
 
 /** The state that an operation needs at the moment when it takes effect. The numbers are stored in typed arrays. */
 export const NEED = {
@@ -107,7 +101,7 @@ export function stepOf(operation: RecordedOperation, ignoresCasCodes = false): R
       return casStep(operation, ignoresCasCodes);
     default: {
       const problem = `is ${show(operation.f)}; a register knows "read", "write" and "cas"`;
-      throw new HistoryError(placeOf(operation.invocation), 'f', problem);
+      throw invalid(operation.invocation, 'f', problem);
     }
   }
 }
@@ -144,7 +138,7 @@ function casStep(operation: RecordedOperation, ignoresCodes: boolean): RegisterS
   const value = requiredValue(operation.invocation, 'the pair [from, to]');
   if (!Array.isArray(value) || value.length !== 2) {
     const problem = `is ${show(value)}; a cas carries the pair [from, to]`;
-    throw new HistoryError(placeOf(operation.invocation), 'value', problem);
+    throw invalid(operation.invocation, 'value', problem);
   }
   checkEcho(operation, value);
   const [from, to] = value.map(canonicalJson) as [string, string];
@@ -186,12 +180,12 @@ function step(
 
 function requiredValue(event: HistoryEvent, meaning: string): Json {
   if (event.value !== undefined) return event.value;
-  throw new HistoryError(placeOf(event), 'value', `is missing; it must be ${meaning}`);
+  throw invalid(event, 'value', `is missing; it must be ${meaning}`);
 }
 
 /** A completion may leave the value out, but must not have another one. */
 function checkEcho({ invocation, completion }: RecordedOperation, value: Json): void {
   if (completion?.value === undefined || canonicalJson(completion.value) === canonicalJson(value)) return;
   const problem = `is ${show(completion.value)}, but event ${invocation.index} began with ${show(value)}`;
-  throw new HistoryError(placeOf(completion), 'value', problem);
+  throw invalid(completion, 'value', problem);
 }

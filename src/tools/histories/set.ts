@@ -1,7 +1,7 @@
 import type { Contradiction } from './contradictions.ts';
-import { HistoryError, type HistoryEvent, type Json } from './history.ts';
+import type { HistoryEvent, Json } from './history.ts';
 import { identity, show } from './json.ts';
-import { operations, placeOf, type RecordedOperation } from './operations.ts';
+import { invalid, operations, type RecordedOperation } from './operations.ts';
 import { type CheckResult, contradiction, type Evidence, nodeOf, Problems } from './problems.ts';
 
 export type SetResult = CheckResult & {
@@ -73,8 +73,7 @@ function takeRead(
 ): Set<Element> {
   const end = endOf(read);
   const values = end.value ?? [];
-  if (!Array.isArray(values))
-    throw new HistoryError(placeOf(end), 'value', `is ${show(values)}; it must be a list`);
+  if (!Array.isArray(values)) throw invalid(end, 'value', `is ${show(values)}; it must be a list`);
   const present = new Set<Element>();
   const note = (value: Json, how: string) =>
     problems.note(how, () => `${nodeOf(read)} returned ${show(value)}${how}`);

@@ -1,3 +1,4 @@
+import { bisector, group } from 'd3-array';
 import type { RecordedOperation } from './operations.ts';
 import { isEnabled, type RegisterStep } from './register.ts';
 
@@ -29,32 +30,24 @@ export const ABSENCE: LoggedVersion = {
 
 export type Bounds = { readonly low: number; readonly high: number };
 
+const BY_INDEX = bisector(({ low }: LoggedVersion) => low);
+
 /** The versions of one key. */
 export class KeyVersions {
   /** The versions whose index is known, in the order of their indices. */
   readonly #placed: readonly LoggedVersion[];
   /** The versions with the same value, in the order of their invocations. */
-  readonly #byValue = new Map<string, LoggedVersion[]>();
+  readonly #byValue: ReadonlyMap<string | undefined, LoggedVersion[]>;
 
   /** @param versions in the order of their invocations */
   constructor(versions: readonly LoggedVersion[]) {
     this.#placed = versions.filter(({ placeKnown }) => placeKnown).sort((a, b) => a.low - b.low);
-    for (const version of versions) {
-      const same = this.#byValue.get(version.value!);
-      if (same === undefined) this.#byValue.set(version.value!, [version]);
-      else same.push(version);
-    }
+    this.#byValue = group(versions, ({ value }) => value);
   }
 
   /** The latest version that is known to have an index up to `index`; ABSENCE if there is none. */
   lastAt(index: number): LoggedVersion {
-    let [low, high] = [0, this.#placed.length];
-    while (low < high) {
-      const middle = (low + high) >> 1;
-      if (this.#placed[middle]!.low <= index) low = middle + 1;
-      else high = middle;
-    }
-    return this.#placed[low - 1] ?? ABSENCE;
+    return this.#placed[BY_INDEX.right(this.#placed, index) - 1] ?? ABSENCE;
   }
 
   /** The versions that the step can have seen in the state after the log's first `index` entries. */

@@ -1,3 +1,4 @@
+import { formatTable } from '../../core/util/format.ts';
 import { wrap } from '../../core/util/wrap.ts';
 import {
   type LabFinding,
@@ -55,7 +56,7 @@ function experimentText({ experiment, finding }: ExperimentResult, withDetails: 
   const others = later.length === 0 ? [] : ['The other strategies:', ...later.flatMap(toLines), ''];
   const tables = (finding.tables ?? []).flatMap((table) => [
     `${table.title}:`,
-    ...alignColumns(table.rows),
+    ...formatTable(table.rows).map((line) => `  ${line}`),
     '',
   ]);
   const [question, conclusion] = [wrapped(finding.question), finding.conclusions.map(wrapped).join('')];
@@ -82,14 +83,6 @@ function outcomeText({ strategy, outcome, summary }: StrategyVerdict, { stories 
       : [],
   );
   return words([...new Set(clients)].join(' and '), lost.size);
-}
-
-/** Aligns the first column to the left, and the others to the right. */
-function alignColumns(rows: readonly (readonly string[])[]): string[] {
-  const widthOf = (column: number) => Math.max(...rows.map((row) => row[column]?.length ?? 0));
-  const align = (cell: string, column: number) =>
-    column === 0 ? cell.padEnd(widthOf(column)) : cell.padStart(widthOf(column));
-  return rows.map((row) => `  ${row.map(align).join('  ')}`);
 }
 
 /** A paragraph, with a line break after each of its lines. */

@@ -156,11 +156,8 @@ export class FaultyProcesses {
     if (learners.length > 0 || after.size < MIN_MEMBERS) return null;
     const change = async (): Promise<void> => {
       this.#isChanging = true;
-      try {
-        await changeMembers(this.transport(), { add, remove }, { deadlineMs: CHANGE_TIMEOUT_MS });
-      } catch (error) {
-        if (!(error instanceof AdminError)) throw error;
-      }
+      const limit = { deadlineMs: CHANGE_TIMEOUT_MS };
+      await changeMembers(this.transport(), { add, remove }, limit).catch(ignoreRefusal);
       await this.learnMembers(this.#options.sinceStartMs() + CHANGE_TIMEOUT_MS);
       this.#isChanging = false;
     };
@@ -267,11 +264,7 @@ export class ProcessNode implements FaultyNode {
 
   transferLeadership(to: string): void {
     const asked = transferLeadership(this.#cluster.transport(), to, { deadlineMs: CHANGE_TIMEOUT_MS });
-    this.#cluster.run(
-      asked.catch((error: unknown) => {
-        if (!(error instanceof AdminError)) throw error;
-      }),
-    );
+    this.#cluster.run(asked.catch(ignoreRefusal));
   }
 
   /** Runs an action on the process after all earlier ones. */
@@ -319,6 +312,10 @@ export class ProcessNode implements FaultyNode {
     }
     this.#isTelling = false;
   }
+}
+
+function ignoreRefusal(error: unknown): void {
+  if (!(error instanceof AdminError)) throw error;
 }
 
 function onlySimulated(): never {

@@ -180,6 +180,7 @@ export function checkRun(
   const { nemesis, program } = options;
   const share = servedShare ?? 0;
   const isTooLittle = availability !== null && share < availability && options.rate > 0;
+  const served = `${formatShare(share)} of the operations were served`;
   const isWithoutLoad = options.rate === 0 && !options.workload.settles && verdict.valid !== false;
   const kinds = [...new Set(findings.kept.map(({ kind }) => FAILURES[kind]))];
   const more = findings.count - findings.kept.length;
@@ -195,14 +196,7 @@ export function checkRun(
     ...run.judgements,
     ...(hasServed ? [] : [unjudged('availability', 'no operation', 'no operation was served under load')]),
     ...missed.map((text) => limited(FAULTS_RULE, 'sample', text)),
-    ...(isTooLittle
-      ? [
-          violated(
-            'availability',
-            `${formatShare(share)} of the operations were served, less than --availability`,
-          ),
-        ]
-      : []),
+    ...(isTooLittle ? [violated('availability', `${served}, less than --availability`)] : []),
     ...(kinds.length > 0 ? [violated('no node fails', kinds.join(', '))] : []),
   ].filter(({ status }) => !interrupted || status !== 'unjudged');
   if (interrupted) judgements.push(unjudged('the run', 'bound', 'interrupted before the end'));
@@ -220,12 +214,7 @@ export function checkRun(
       })),
       ...verdict.anomalies,
       ...(isTooLittle
-        ? [
-            {
-              type: 'availability',
-              text: `${formatShare(share)} of the operations were served; --availability requires ${formatShare(availability)}.`,
-            },
-          ]
+        ? [{ type: 'availability', text: `${served}; --availability requires ${formatShare(availability)}.` }]
         : []),
     ],
     notes: [

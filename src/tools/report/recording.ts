@@ -1,4 +1,5 @@
 import { formatNumber } from '../../core/util/format.ts';
+import { isFields } from '../../core/wire/values.ts';
 import type { FaultBand } from '../faults/fault.ts';
 import { Column } from '../histories/column.ts';
 import { type HistoryEvent, hasDefiniteResult, type Json } from '../histories/history.ts';
@@ -145,7 +146,8 @@ function faultsOf(history: readonly HistoryEvent[]): FaultBand[] {
       continue;
     }
     const end = findEndOf(f, names);
-    const nodes = listNodes(value);
+    // Jepsen reports a kill or a pause as a map from each node to its result.
+    const nodes = isFields(value) ? Object.keys(value) : [];
     // Jepsen records each fault twice, and the second event has the details.
     if (begun?.fault === fault && begun.toMs === null) {
       Object.assign(begun, { nodes, text });
@@ -168,9 +170,4 @@ function describeValue(value: Json): string {
   return Object.entries(value)
     .map(([name, member]) => [name, describeValue(member)].filter(Boolean).join(': '))
     .join(', ');
-}
-
-/** Jepsen reports a kill or a pause as a map from each node to its result. */
-function listNodes(value: HistoryEvent['value']): string[] {
-  return typeof value === 'object' && value !== null && !Array.isArray(value) ? Object.keys(value) : [];
 }

@@ -1,7 +1,7 @@
 import type { FaultBand } from '../faults/fault.ts';
-import { HistoryError, type HistoryEvent } from '../histories/history.ts';
+import type { HistoryEvent } from '../histories/history.ts';
 import { show } from '../histories/json.ts';
-import { placeOf } from '../histories/operations.ts';
+import { invalid } from '../histories/operations.ts';
 import { excuseStopped } from './user-protocol.ts';
 import { type CheckContext, type HistoryVerdict, toBasic, type Workload } from './workload.ts';
 
@@ -51,7 +51,7 @@ export function readPeriods(event: HistoryEvent): RunPeriods | null {
   const isLoad = load === null || (Number.isFinite(load.fromMs) && Number.isFinite(load.toMs));
   if (isLoad && Array.isArray(faults) && faults.every(isFaultBand)) return { load, faults };
   const problem = `is ${show(event.value)}; its "load" and "faults" must be as actorum test wrote them. Remove this event to check the history without them`;
-  throw new HistoryError(placeOf(event), 'value', problem);
+  throw invalid(event, 'value', problem);
 }
 
 function isFaultBand(value: unknown): value is FaultBand {

@@ -149,7 +149,7 @@ describe('actorum charts', () => {
     const file = join(folder, 'file');
     writeFileSync(file, '');
     await expect(chartsCommand(['session', '--out', file])).rejects.toThrow(
-      `--out is "${file}", which cannot be written to`,
+      `--out is "${file}", which cannot be written`,
     );
   });
 });

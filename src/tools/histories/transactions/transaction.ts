@@ -1,6 +1,6 @@
-import { HistoryError, type HistoryEvent, type Json } from '../history.ts';
+import type { HistoryEvent, Json } from '../history.ts';
 import { identity, show } from '../json.ts';
-import { placeOf } from '../operations.ts';
+import { invalid } from '../operations.ts';
 import type { Order } from './models.ts';
 
 export const FUNCTIONS = ['r', 'w', 'append'] as const;
@@ -68,7 +68,7 @@ export function stepsOf(event: HistoryEvent): readonly MicroOperation[] {
   const { value } = event;
   if (Array.isArray(value) && value.every(isMicroOperation)) return value;
   const allowed = 'a list of ["r", key, value], ["w", key, value] or ["append", key, element]';
-  throw new HistoryError(placeOf(event), 'value', `is ${show(value)}; it must be ${allowed}`);
+  throw invalid(event, 'value', `is ${show(value)}; it must be ${allowed}`);
 }
 
 export function isMicroOperation(step: unknown): step is MicroOperation {

@@ -1,6 +1,6 @@
-import { HistoryError, type Json } from '../history.ts';
+import type { HistoryError, Json } from '../history.ts';
 import { identity, show } from '../json.ts';
-import { placeOf } from '../operations.ts';
+import { invalid } from '../operations.ts';
 import type { Order } from './models.ts';
 import { NONE, type TransactionTable, type Use } from './table.ts';
 import {
@@ -95,14 +95,14 @@ function newVersion(
   return { id, key, value, writer, ownPrevious, isFinal: true, readers: [], later: [], inferred: [] };
 }
 
-function invalid({ table }: Key, id: TransactionId, problem: string): HistoryError {
+function invalidValue({ table }: Key, id: TransactionId, problem: string): HistoryError {
   const [{ invocation }] = table.evidenceOf(id);
-  return new HistoryError(placeOf(invocation), 'value', problem);
+  return invalid(invocation, 'value', problem);
 }
 
 function addVersion(key: Key, { step, by, value }: Use, ownPrevious: KeyVersion | undefined): KeyVersion {
   if (key.versions.has(identity(value)))
-    throw invalid(
+    throw invalidValue(
       key,
       by,
       `writes ${show(value)} to ${key.name} again; each value must be unique for its key`,
@@ -146,7 +146,7 @@ function orderRegister(key: Key, report: ReportAnomaly): void {
 function orderList(key: Key, report: ReportAnomaly): void {
   const odd = key.reads.find(({ value }) => value !== null && !Array.isArray(value));
   if (odd !== undefined)
-    throw invalid(
+    throw invalidValue(
       key,
       odd.reader,
       `has the read ${show(odd.value)}; a key with appends must be a list or null`,
