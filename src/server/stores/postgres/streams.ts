@@ -42,6 +42,8 @@ const REST = 3;
 const CHUNK = 500;
 /** Beyond this many changes for each watched actor, it is cheaper to search the steps of all than to list the changes. */
 const CHANGES_PER_ACTOR = 10;
+/** The cursor of an idle stream advances at one in so many keep-alives. It would take an hour to become too old. */
+const KEEP_ALIVES_PER_CHECK = 8;
 
 /**
  * Streams actor steps (committed state transitions) to the clients of one worker. Streams read from the `steps` table,
@@ -272,11 +274,18 @@ export class StepStreams {
 
   /**
    * Schedules periodic keep-alive messages on all streams. A stream is closed instead if the database is unavailable,
-   * or if steps that it needs were deleted. A long poll gets no messages, so it is checked only if a poll gives a reason.
+   * or if steps that it needs were deleted. While the polls are unbroken, streams take turns at that check, and long
+   * polls, which get no messages, need none.
    */
-  #keepAliveAfter(delayMs: number): void {
+  #keepAliveAfter(delayMs: number, round = 0): void {
     const keepAlive = async () => {
-      const all = this.#all().filter(({ sink }) => !(sink.needsOnlyStates && this.#isUnbroken));
+      const all: Stream[] = [];
+      for (const stream of this.#all()) {
+        const { sink, name, index, isBehind } = stream;
+        const hasTurn = !sink.needsOnlyStates && (partitionOf(name) + round) % KEEP_ALIVES_PER_CHECK === 0;
+        if (hasTurn || isBehind || !this.#isUnbroken) all.push(stream);
+        else if (this.#isReady(stream)) stream.isBehind = !sink.progress(index);
+      }
       this.#isUnbroken = true;
       for (let start = 0; start < all.length; start += CHUNK) {
         const chunk = all.slice(start, start + CHUNK).map((stream) => ({ ...stream, stream }));
@@ -292,7 +301,7 @@ export class StepStreams {
           }
         }
       }
-      this.#keepAliveAfter(delayMs);
+      this.#keepAliveAfter(delayMs, round + 1);
     };
     if (!this.#isClosed) this.#timers.set('stream keep-alive', delayMs, keepAlive);
   }

@@ -101,8 +101,8 @@ function disturbCommits(random: Prng): void {
   onTestFinished(() => spy.mockRestore());
 }
 
-/** A long poll for the actor `door/a`, on timers that the test fires. */
-async function startLongPoll() {
+/** A long poll or a stream for the actor `door/a`, on timers that the test fires. */
+async function startStream(needsOnlyStates: boolean) {
   const { store, storeSchema } = await newSchema();
   const database = connected(store, storeSchema);
   await database.prepare();
@@ -113,8 +113,14 @@ async function startLongPoll() {
     { set: (name, _ms, run) => void timers.set(name, run), clear() {} },
     1,
   );
-  const sink = { change: vi.fn(() => true), progress: () => true, on() {}, end: vi.fn(), destroy() {} };
-  (await streams.prepare('door', 'a', null)).open({ ...sink, needsOnlyStates: true });
+  const sink = {
+    change: vi.fn(() => true),
+    progress: vi.fn(() => true),
+    on() {},
+    end: vi.fn(),
+    destroy() {},
+  };
+  (await streams.prepare('door', 'a', null)).open({ ...sink, needsOnlyStates });
   async function fire(...names: string[]): Promise<void> {
     for (const name of names) await timers.get(`stream ${name}`)!();
   }
@@ -228,7 +234,7 @@ describe.skipIf(!hasPostgres)('the poll for steps', () => {
   });
 
   it('leaves a long poll out of the keep-alive, but ends it after a restore', async () => {
-    const { database, sink, fire } = await startLongPoll();
+    const { database, sink, fire } = await startStream(true);
     const calls: string[] = [];
     interceptRows((name) => calls.push(name));
     await fire('poll', 'keep-alive');
@@ -238,8 +244,17 @@ describe.skipIf(!hasPostgres)('the poll for steps', () => {
     expect(sink.end).toHaveBeenCalledOnce();
   });
 
+  it('sends each keep-alive to an idle stream, and checks it at one in eight', async () => {
+    const { sink, fire } = await startStream(false);
+    const calls: string[] = [];
+    interceptRows((name) => calls.push(name));
+    sink.progress.mockClear();
+    for (const _ of range(8)) await fire('keep-alive');
+    expect([calls, sink.progress.mock.calls.length]).toEqual([['check_streams'], 8]);
+  });
+
   it('finds an own step that returns to a state which the actor has left on another worker', async () => {
-    const { database, streams, sink, fire } = await startLongPoll();
+    const { database, streams, sink, fire } = await startStream(true);
     const summary = { value: '"open"', status: 'active' } as ActorSummary;
     streams.wake('door/a', summary);
     await fire('poll');
