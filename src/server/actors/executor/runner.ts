@@ -14,7 +14,7 @@ import { LiveActor } from '../step/live-actor.ts';
 import { encodeCause } from '../step/recorded-cause.ts';
 import { formatName } from '../step/refusals.ts';
 import { holdsMessage, type InvocationUpdate, writesOf } from '../step/result.ts';
-import { keepEvent } from '../step/run-machine.ts';
+import { type GroupContext, keepEvent } from '../step/run-machine.ts';
 import { step } from '../step/step.ts';
 import { createIdleContext, type StepContext } from '../step/step-context.ts';
 import { Attempts } from './attempts.ts';
@@ -357,7 +357,7 @@ export class Runner {
     else succeed(value);
   }
 
-  #createContext(epoch: string, token: string, group?: SharedSave): StepContext {
+  #createContext(epoch: string, token: string, group?: SharedSave): GroupContext {
     const { wallMs, sandbox } = this.#deps;
     return {
       nowMs: wallMs(),

@@ -5,7 +5,7 @@ import { isRunning, snapshotOf } from '../../../core/xstate/actors.ts';
 import type { ActorRow } from '../../wire/actor-changes.ts';
 import { RESOLVED } from '../model/xstate.ts';
 import type { LiveActor } from '../step/live-actor.ts';
-import type { SaveGroup } from '../step/step-context.ts';
+import type { SaveGroup } from '../step/run-machine.ts';
 import type { HeldEvent, JobCause } from './protocol.ts';
 
 /**

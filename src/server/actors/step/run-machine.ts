@@ -25,6 +25,17 @@ import type { StepContext } from './step-context.ts';
 
 /** This file runs the user's machine for one step: it loads the actor, delivers the event, and saves the result. */
 
+/** Consecutive events that share an in-memory actor and one save. */
+export type SaveGroup = {
+  /** The actor that earlier events have left unsaved, or null for the first event. */
+  readonly live: LiveActor | null;
+  /** Called after an event is delivered. Returns true if the next one will continue on `live` and save it. */
+  defer(live: LiveActor): boolean;
+};
+
+/** The context of a step that may share its save. */
+export type GroupContext = StepContext & { readonly group?: SaveGroup | undefined };
+
 /**
  * The maximum length of a recipient's actor id, in bytes. Sending to a longer id fails the step, because the HTTP API
  * could neither read nor delete such an actor.
@@ -43,7 +54,7 @@ export function runMachine(
   stored: ActorRow | null,
   resting: Resting,
   cause: Cause,
-  context: StepContext,
+  context: GroupContext,
   givenFault: UserCodeFault | null,
 ): MachineRun {
   let fault = givenFault;

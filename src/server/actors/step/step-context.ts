@@ -1,5 +1,4 @@
 import type { AnyEventObject } from 'xstate';
-import type { LiveActor } from './live-actor.ts';
 
 /** This file defines what the runtime provides to a step. */
 
@@ -8,14 +7,6 @@ export type Address = readonly [name: string, child?: string];
 
 /** The two time budgets of a step. Only the time charged to `user` counts against the step timeout. */
 export type TimeAccount = 'user' | 'runtime';
-
-/** Consecutive events that share an in-memory actor and one save. */
-export type SaveGroup = {
-  /** The actor that earlier events have left unsaved, or null for the first event. */
-  readonly live: LiveActor | null;
-  /** Called after an event is delivered. Returns true if the next one will continue on `live` and save it. */
-  defer(live: LiveActor): boolean;
-};
 
 /** The clock, identifiers and callbacks that the runtime provides to a step. */
 export type StepContext = {
@@ -31,7 +22,6 @@ export type StepContext = {
   readonly token: string;
   /** The step's W3C trace context. It is propagated to the step's invocations and outgoing messages. */
   readonly traceparent?: string;
-  readonly group?: SaveGroup | undefined;
   /** Charges the time from now on to an account, and returns the previous one. Omitted where steps have no deadline. */
   readonly chargeTo?: ((account: TimeAccount) => TimeAccount) | undefined;
   /** Returns a fault if the step has passed its deadline. Omitted where steps have none. */

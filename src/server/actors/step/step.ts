@@ -39,7 +39,7 @@ import {
   UNCHANGED,
   type UserCodeFailure,
 } from './result.ts';
-import { runMachine } from './run-machine.ts';
+import { type GroupContext, runMachine } from './run-machine.ts';
 import { isCurrent, show } from './show.ts';
 import type { StepContext } from './step-context.ts';
 
@@ -68,7 +68,7 @@ export function step(
   name: string,
   row: ActorRow | null,
   cause: Cause,
-  context: StepContext,
+  context: GroupContext,
   fault: UserCodeFault | null = null,
 ): LiveResult {
   const type = types.get(splitName(name)[0]);
