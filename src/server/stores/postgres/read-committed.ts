@@ -8,11 +8,13 @@ const { prepareValue } = (pg as unknown as { utils: { prepareValue(value: unknow
  * - A cancelled wait for a standby is reported only by a warning.
  * - A commit must wait for the disk, and for that of a synchronous standby. Only `remote_apply` is stronger than `on`.
  * - Numbers must not be rounded, and texts and arrays must be read as they were written.
+ *
+ * It returns no column and no row, because hosted databases bill each byte, also those of an idle worker.
  */
-export const REQUIRED_SETTINGS = `select set_config('client_min_messages', 'warning', true),
+export const REQUIRED_SETTINGS = `select where concat(set_config('client_min_messages', 'warning', true),
   set_config('synchronous_commit', case current_setting('synchronous_commit') when 'remote_apply' then 'remote_apply' else 'on' end, true),
   set_config('extra_float_digits', '3', true), set_config('standard_conforming_strings', 'on', true),
-  set_config('array_nulls', 'on', true)`;
+  set_config('array_nulls', 'on', true)) is null`;
 
 /**
  * Runs one statement in its own READ COMMITTED transaction, regardless of the database's default isolation level. The
