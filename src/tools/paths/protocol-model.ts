@@ -13,13 +13,13 @@ import {
   roleOf,
 } from '../../core/maelstrom/protocol/roles.ts';
 import { inWords } from '../../core/util/usage.ts';
-import type { AnyModel } from './model.ts';
+import type { AnyModel, PartialModel } from './model.ts';
 import { pendingOf, type StepRecord } from './pending.ts';
 import { createMachineRunner, type Trigger } from './runner.ts';
 import { Search } from './search.ts';
 
 /** One node of a protocol, from which tests are generated. Its `events` are added to the examples of the protocol. */
-export type ProtocolModel = Omit<AnyModel, 'machine'> & {
+export type ProtocolModel = Omit<PartialModel<AnyStateMachine>, 'machine'> & {
   readonly protocol: ProtocolDefinition;
   /** A node, a role for its first node, or `c1` for the client chart. Default: `n1`; a protocol with several roles has none. */
   readonly node?: string;
