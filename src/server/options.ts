@@ -7,8 +7,6 @@ import { type Fields, parseFields } from './option-fields.ts';
 import { checkConflictStore, checkEtcd, checkPostgres } from './store-options.ts';
 import { formatHostAndPort, isLoopbackHost, readHostAndPort } from './transport/sockets.ts';
 
-export { DEFAULTS };
-
 /** How long a follower may be silent while it catches up, before the leader makes it start over. */
 const CATCH_UP_GRACE_MS = 10_000;
 
