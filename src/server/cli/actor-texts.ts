@@ -11,6 +11,8 @@ import { counted, formatNumber, innerFrames, shortened } from '../../core/util/f
 
 export type CountedGroup = ActorCount['groups'][number] & { readonly type: string };
 
+export type DeadLetters = Pick<DetailedSnapshot, 'deadLetters' | 'deadLetterCount'>;
+
 export const LIST_COLUMNS = ['ID', 'STATE', 'STATUS', 'VERSION', 'FOR', 'FIELDS'];
 export const STEP_COLUMNS = ['INDEX', 'TIME', 'CAUSE', 'STATE', 'EVENT'];
 
@@ -166,16 +168,29 @@ export function explanationText(
     ['latest steps', steps.length === 0 ? [] : new TextTable(...steps.map(stepRow)).take().split('\n')],
     ['to fix', isHalted ? [remedyText(snapshot)] : []],
   ];
-  const lines = sections.flatMap(([name, all]) =>
-    all.map((line, index) => `  ${(index === 0 ? name : '').padEnd(14)}${line}`),
+  return [headline(title, snapshot), ...sections.flatMap(([name, all]) => sectionLines(name, all))].join(
+    '\n',
   );
-  return [headline(title, snapshot), ...lines].join('\n');
+}
+
+/** Describes an actor that does not exist. It has dead letters if events have failed to create it. */
+export function absenceText(title: string, letters: DeadLetters): string {
+  const reason = letters.deadLetterCount > 0 ? ["see the node's log"] : [];
+  return [
+    `${title} does not exist`,
+    ...sectionLines('dead letters', deadLetterLines(letters)),
+    ...sectionLines('reason', reason),
+  ].join('\n');
+}
+
+function sectionLines(name: string, lines: readonly string[]): readonly string[] {
+  return lines.map((line, index) => `  ${(index === 0 ? name : '').padEnd(14)}${line}`);
 }
 
 /** `--json` has more. */
 const SHOWN_DEAD_LETTERS = 10;
 
-function deadLetterLines({ deadLetters, deadLetterCount }: DetailedSnapshot): readonly string[] {
+function deadLetterLines({ deadLetters, deadLetterCount }: DeadLetters): readonly string[] {
   const lines = deadLetters
     .slice(0, SHOWN_DEAD_LETTERS)
     .map(({ from, event }) => `${event.type} from ${from}`);

@@ -7,6 +7,7 @@ import { Cluster } from '../../client/cluster.ts';
 import { ClientConnection } from '../../client/connection.ts';
 import { settingsOf } from '../../client/options.ts';
 import { ConnectionPool } from '../../client/pool.ts';
+import { read } from '../../client/reads.ts';
 import { RequestFailed } from '../../client/request-failed.ts';
 import type { HistoryStep } from '../../client/snapshots.ts';
 import {
@@ -340,10 +341,20 @@ async function printAll<T extends object>(
   return printed;
 }
 
-async function show({ cluster, given, print }: Session, type: string, id: string): Promise<boolean> {
+async function show(
+  { cluster, connection, given, print }: Session,
+  type: string,
+  id: string,
+): Promise<boolean> {
   const actor = cluster.actor(type, id);
   const snapshot = await actor.getSnapshot();
-  if (snapshot === undefined) throw new NotDone(`${type} ${id} does not exist`);
+  if (snapshot === undefined) {
+    const path = `/actors/${encodeURIComponent(type)}/${encodeURIComponent(id)}`;
+    const { body } = await read(connection, { type: 'getSnapshot', key: `${type}/${id}`, path }, {});
+    const { deadLetters = [], deadLetterCount = 0 } = body as Partial<texts.DeadLetters>;
+    const letters = { deadLetters, deadLetterCount };
+    throw new NotDone(texts.absenceText(`${type} ${id}`, letters));
+  }
   const steps: HistoryStep[] = [];
   if (!given.json)
     for await (const step of actor.history()) if (steps.push(step) > LATEST_STEPS) steps.shift();

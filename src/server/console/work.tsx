@@ -44,7 +44,8 @@ export function DeadLetters({
         <Problem text={action.problem} />
         <ul>
           <li class="wrong">
-            The machine or its current state did not accept these events. A retry or a deploy redelivers them.
+            These events or their inputs were refused, or made a step fail. The node's log has the reason. A
+            retry redelivers them.
           </li>
           {shown.map(({ from, event: { type, ...fields } }, place) => (
             <li key={place}>

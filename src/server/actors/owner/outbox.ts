@@ -52,6 +52,8 @@ type Mailbox = { -readonly [Field in Exclude<keyof MailboxCounts, 'sender'>]: Ma
   isRetrying: boolean;
   /** Set if the receiver cannot process its next message. Delivery resumes after the receiver's next step. */
   isBlocked: boolean;
+  /** Set while the mailbox is blocked because its receiver is missing. */
+  search: InputSearch | null;
   /** The number of uncommitted changes that discard messages of this mailbox. */
   discards: number;
   batch: MessageBatch | null;
@@ -59,8 +61,21 @@ type Mailbox = { -readonly [Field in Exclude<keyof MailboxCounts, 'sender'>]: Ma
   logged?: Set<string>;
 };
 
+/** One pass over the messages that wait for a missing receiver, any of which may have an input that creates it. */
+type InputSearch = {
+  /** The number of messages that it has seen, and the id of the last one. */
+  seen: number;
+  lastId: string | null;
+  /** Whether messages have arrived since it began. One that was committed late can lie before `lastId`. */
+  hasArrivals: boolean;
+  /** Whether the store has no message after `lastId`. */
+  isAtEnd: boolean;
+};
+
 /** The fields of a write that delete the receiver's stored messages or turn them into dead letters. */
 type MailboxChange = Pick<ActorChange, 'taken' | 'kept' | 'isRefused' | 'discarded'>;
+
+type MessageCause = Extract<JobCause, { type: 'message' }>;
 
 export type OutboxDependencies = {
   /**
@@ -73,6 +88,10 @@ export type OutboxDependencies = {
   /** Called when no message delays the actor's timer any more. */
   releaseTimer(name: string, dueMs: number): void;
   notify(notice: Notice): void;
+  /** Whether the actor is missing, and only an input or a request can create it. */
+  awaitsCreation(name: string): boolean;
+  /** Queues a job that creates the actor from an encoded input, unless it exists by then. */
+  create(name: string, input: string): void;
 };
 
 /**
@@ -82,6 +101,8 @@ export type OutboxDependencies = {
  *
  * Messages stay in the store. For each receiver, the outbox keeps only counts and at most one batch (`MessageBatch`). It
  * reads the next batch after the previous one is committed, so it always reads the oldest messages and needs no cursor.
+ *
+ * If the receiver awaits its creation, the outbox reads on without delivering (`InputSearch`), and tries each input.
  *
  * A message whose event type the receiver does not know becomes a dead letter, and later messages overtake it. New code
  * arrives only with a new owner, so each owner retries each dead letter once, before other messages. The repair
@@ -125,6 +146,7 @@ export class Outbox {
       mailbox.characters += characters;
       mailbox.deadLetters += deadLetters;
       mailbox.hasUntried ||= deadLetters > 0;
+      if (mailbox.search !== null) Object.assign(mailbox.search, { hasArrivals: true, isAtEnd: false });
       this.#joinFlow(mailbox, flowOf(to, sender));
     }
     this.#loadBatches();
@@ -171,6 +193,7 @@ export class Outbox {
     const mailbox = this.#mailboxes.get(name);
     if (!mailbox?.isBlocked) return;
     mailbox.isBlocked = false;
+    mailbox.search = null;
     this.#schedule(mailbox);
     this.#loadBatches();
   }
@@ -187,7 +210,7 @@ export class Outbox {
   settle(name: string, cause: JobCause | Edit, result: StepResult): MailboxChange | null {
     const isDeletion = cause.type === 'remove';
     let mailbox = this.#mailboxes.get(name);
-    if (cause.type === 'message') return this.#settleMessage(mailbox!, cause.message, result);
+    if (cause.type === 'message') return this.#settleMessage(mailbox!, cause, result);
     if (result.kind === 'refused') return null;
     if (cause.type === 'discard' || (isDeletion && mailbox !== undefined)) {
       mailbox ??= createMailbox(name);
@@ -197,6 +220,7 @@ export class Outbox {
       if (isDeletion) this.#logLoss(mailbox, discarded);
       mailbox.discards += 1;
       mailbox.isBlocked = false;
+      mailbox.search = null;
       if (mailbox.batch !== null) mailbox.batch.isHolding = true;
       return { discarded };
     }
@@ -243,12 +267,17 @@ export class Outbox {
     this.#loadBatches();
   }
 
-  #settleMessage(mailbox: Mailbox, message: OutboxMessage, result: StepResult): MailboxChange | null {
+  #settleMessage(mailbox: Mailbox, cause: MessageCause, result: StepResult): MailboxChange | null {
+    const { message } = cause;
     if (holdsMessage(result)) {
       const { batch } = mailbox;
       invariant(batch !== null, 'a batch is kept until its deliveries have finished');
+      // Only a shared store gets messages with an input.
+      const mayCreate = !batch.isHolding && this.#store.share !== undefined && message.input === undefined;
+      if (mayCreate && this.#deps.awaitsCreation(mailbox.to)) mailbox.search = createSearch();
       mailbox.isBlocked ||= !batch.isHolding;
       batch.isHolding = true;
+      if (mailbox.search !== null && !message.isDeadLetter) this.#tryInput(mailbox.search, cause);
       return null;
     }
     if (result.kind !== 'deadLetter') return { taken: [message.id] };
@@ -256,6 +285,14 @@ export class Outbox {
     if (message.isDeadLetter) mailbox.lastTriedId = message.id;
     if (result.isRefused && !message.isRefused) return { kept: [message.id], isRefused: true };
     return message.isDeadLetter ? null : { kept: [message.id] };
+  }
+
+  /** An event that reuses an idempotency key is dropped instead of held, so its input never gets here. */
+  #tryInput(search: InputSearch, { message, checked }: MessageCause): void {
+    search.seen += 1;
+    search.lastId = message.id;
+    if (checked?.kind === 'valid' && checked.input !== undefined)
+      this.#deps.create(message.to, checked.input);
   }
 
   #logDeadLetter(mailbox: Mailbox, { from, to, isExternal }: OutboxMessage, reason: string): void {
@@ -290,7 +327,7 @@ export class Outbox {
   /** Queues a mailbox for loading its next batch if it has messages to deliver, and forgets it if it is empty. */
   #schedule(mailbox: Mailbox): void {
     const isBusy = mailbox.batch !== null || mailbox.discards > 0;
-    if (!isBusy && !mailbox.isBlocked && hasUndelivered(mailbox))
+    if (!isBusy && (mailbox.isBlocked ? hasUnsearched(mailbox) : hasUndelivered(mailbox)))
       return this.#ready.add(mailbox, mailbox.flow);
     this.#ready.delete(mailbox);
     if (!isBusy && mailbox.waiting + mailbox.deadLetters === 0) this.#mailboxes.delete(mailbox.to);
@@ -315,14 +352,15 @@ export class Outbox {
     invariant(mailbox.batch === null, 'a receiver has at most one batch in memory');
     if (mailbox.isRetryDue)
       Object.assign(mailbox, { isRetryDue: false, isRetrying: true, hasUntried: true, lastTriedId: null });
-    const { to, hasUntried: isDeadLetter, lastTriedId } = mailbox;
+    const { to, search, lastTriedId } = mailbox;
+    const isDeadLetter = search === null && mailbox.hasUntried;
     const count = isDeadLetter ? mailbox.deadLetters : mailbox.waiting;
     const limit = Math.max(1, Math.min(count, Math.ceil(this.#freeBudget.messages * BATCH_SHARE)));
     const characters = Math.ceil(this.#freeBudget.characters * BATCH_SHARE);
-    const batch: MessageBatch = { flow, open: 0, messages: 0, characters: 0, isHolding: false };
+    const batch: MessageBatch = { flow, open: 0, messages: 0, characters: 0, isHolding: search !== null };
     mailbox.batch = batch;
     this.#resizeBatch(batch, limit, isDeadLetter ? characters : estimateSize(mailbox, limit, characters));
-    const after = isDeadLetter ? lastTriedId : null;
+    const after = isDeadLetter ? lastTriedId : (search?.lastId ?? null);
     this.#store.readMessages({ to, isDeadLetter, after, limit, characters }, (messages) => {
       if (mailbox.batch !== batch) return;
       batch.open = messages.length;
@@ -332,10 +370,9 @@ export class Outbox {
       this.#deps.setMessageFlow(to, mailbox.flow);
       if (last !== -1) batch.open = last + 1;
       if (messages.length === 0) {
-        Object.assign(
-          mailbox,
-          isDeadLetter ? { hasUntried: false, isRetrying: false } : { waiting: 0, characters: 0 },
-        );
+        if (search !== null) Object.assign(search, search.hasArrivals ? createSearch() : { isAtEnd: true });
+        else if (isDeadLetter) Object.assign(mailbox, { hasUntried: false, isRetrying: false });
+        else Object.assign(mailbox, { waiting: 0, characters: 0 });
         this.#closeBatch(mailbox);
         this.#schedule(mailbox);
       }
@@ -365,6 +402,14 @@ function hasUndelivered({ waiting, hasUntried, isRetryDue }: Mailbox): boolean {
   return waiting > 0 || hasUntried || isRetryDue;
 }
 
+function hasUnsearched({ search, waiting }: Mailbox): boolean {
+  return search !== null && !search.isAtEnd && search.seen < waiting;
+}
+
+function createSearch(): InputSearch {
+  return { seen: 0, lastId: null, hasArrivals: false, isAtEnd: false };
+}
+
 function createMailbox(to: string): Mailbox {
   return {
     to,
@@ -378,6 +423,7 @@ function createMailbox(to: string): Mailbox {
     isRetryDue: false,
     isRetrying: false,
     isBlocked: false,
+    search: null,
     discards: 0,
     batch: null,
   };

@@ -139,6 +139,9 @@ export class Owner {
         setMessageFlow: (name, flow) => queue.setMessageFlow(name, flow),
         releaseTimer: (name, dueMs) => this.#timers.add(name, dueMs),
         notify: (notice) => this.#notices.push(notice),
+        awaitsCreation: (name) =>
+          queue.isMissing(name) && deps.types.get(splitName(name)[0])?.isExplicit === true,
+        create: (name, input) => queue.submit(name, { type: 'create', input }),
       },
     );
     this.#invocations = new Invocations({

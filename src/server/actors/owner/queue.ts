@@ -144,6 +144,11 @@ export class JobQueue {
     return this.#actors.has(name);
   }
 
+  /** Whether an actor that has unfinished jobs is known not to exist. */
+  isMissing(name: string): boolean {
+    return this.#actors.get(name)?.row === null;
+  }
+
   /**
    * Loads the actor, and then queues a job for it.
    * @returns false if the job is dropped because the actor is moving to another process

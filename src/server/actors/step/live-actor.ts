@@ -277,11 +277,11 @@ export class LiveActor implements xstate.SystemHooks, Refs {
    */
   adopt(child: Actor, logic: AnyActorLogic, record?: ChildRecord): void {
     const kind = xstate.detectInvocationKind(logic);
-    const { nowMs, epoch, traceparent } = this.#context;
+    const { nowMs, sinceMs = nowMs, epoch, traceparent } = this.#context;
     const invocation =
       kind === null
         ? undefined
-        : { ...(record?.invocation ?? { sinceMs: nowMs, epoch, attempts: 1, traceparent }), kind };
+        : { ...(record?.invocation ?? { sinceMs, epoch, attempts: 1, traceparent }), kind };
     this.children.set(child.sessionId, { actor: child, logic, record, invocation });
     const forward = (event: AnyEventObject) =>
       void this.forCallbacks.push([child.sessionId, this.#capture(event)]);

@@ -65,7 +65,7 @@ export function runMachine(
   const unsaved = context.group?.live;
   const instances: LiveActor[] = unsaved ? [unsaved] : [];
   const createInstance = (instanceContext: StepContext) =>
-    instances[instances.push(new LiveActor(types, type, name, instanceContext)) - 1]!;
+    instances[instances.push(new LiveActor(types, type, name, backdate(instanceContext, cause))) - 1]!;
   let event: AnyEventObject | undefined;
   let isIgnored = false;
   let isReading = false;
@@ -160,6 +160,12 @@ export function runMachine(
   } finally {
     for (const live of instances) live.phase = 'discarded';
   }
+}
+
+/** Makes invocations as old as the SQL call that causes them, because workers deliver such events at different times. */
+function backdate(context: StepContext, cause: Cause): StepContext {
+  if (cause.type !== 'message' || !cause.message.isExternal) return context;
+  return { ...context, sinceMs: Math.min(context.nowMs, cause.message.sentMs) };
 }
 
 /**

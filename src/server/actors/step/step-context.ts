@@ -12,6 +12,8 @@ export type TimeAccount = 'user' | 'runtime';
 export type StepContext = {
   /** The wall-clock time of the step, in Unix milliseconds. */
   readonly nowMs: number;
+  /** The time from which the age of the step's new invocations counts. Default: `nowMs`. */
+  readonly sinceMs?: number;
   /** Reads the current wall-clock time. If omitted, time stays at `nowMs` for the whole step. */
   readonly wallMs?: () => number;
   readonly epoch: string;

@@ -279,7 +279,14 @@ describe('the outbox', () => {
       );
     const outbox = new Outbox(
       { readMessages },
-      { deliver: (one) => delivered.push(one) > 0, notify() {}, setMessageFlow() {}, releaseTimer() {} },
+      {
+        deliver: (one) => delivered.push(one) > 0,
+        notify() {},
+        setMessageFlow() {},
+        releaseTimer() {},
+        awaitsCreation: () => false,
+        create() {},
+      },
     );
     const add = (to: string, waiting: number) =>
       outbox.add([{ to, sender: `${to.slice(2)}/a`, waiting, characters: waiting * size, deadLetters: 0 }]);

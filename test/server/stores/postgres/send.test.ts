@@ -1,8 +1,9 @@
 import fc from 'fast-check';
 import pg from 'pg';
-import { describe, expect, it, onTestFinished } from 'vitest';
-import { type AnyStateMachine, assign, createMachine, setup } from 'xstate';
+import { describe, expect, it, onTestFinished, vi } from 'vitest';
+import { type AnyStateMachine, assign, createMachine, fromPromise, setup } from 'xstate';
 import { escapeKey } from '../../../../src/client/wire/idempotency.ts';
+import { actorsCommand } from '../../../../src/server/cli/actors.ts';
 import { partitionOf } from '../../../../src/server/stores/postgres/rows.ts';
 import { codePoint } from '../../../support/code-point.ts';
 import { hasPostgres } from '../../../support/postgres.ts';
@@ -27,7 +28,10 @@ const schemas = { events: { NOTE: { '~standard': { version: 1, vendor: 'test', v
 const cart = setup({ schemas: { ...schemas, input: schemas.events.NOTE } } as never).createMachine({
   ...config,
   meta: { creation: 'explicit' },
-  context: ({ input }: { input: { n: number } }) => ({ seen: [input.n] }),
+  context: ({ input }: { input: { n: number } }) => {
+    if (input.n === 666) throw new Error('a bug');
+    return { seen: [input.n] };
+  },
 } as never) as unknown as AnyStateMachine;
 const ACTORS = {
   cart,
@@ -87,6 +91,82 @@ describe.skipIf(!hasPostgres)('send', () => {
     await expect(send('cart', 'y', 1, 'x'.repeat(2 ** 20))).rejects.toMatchObject({ code: '22023' });
     const early = `update $schema.store set version = 24; select $schema.send('cart', 'y', '{"type": "NOTE"}', input => '1')`;
     await expect(sql(early)).rejects.toMatchObject({ code: '55000' });
+  });
+
+  it.each([1, 2])('starts the jobs of a key in the order of the calls, on %i workers', async (count) => {
+    const started: number[] = [];
+    let open = () => {};
+    const gate = new Promise<void>((resolve) => {
+      open = resolve;
+    });
+    const run = fromPromise<void, number>(async ({ input }) => {
+      started.push(input);
+      await gate;
+    });
+    const job = setup({ actors: { run } }).createMachine({
+      meta: { creation: 'explicit', sources: { run: { concurrency: 1, concurrencyKey: () => 'key' } } },
+      context: ({ input }) => ({ input }),
+      invoke: { src: 'run', input: ({ context }) => context.input },
+      on: { GO: { actions: () => {} } },
+    });
+    const { sql, client } = await workers(count, { job }, { logLevel: 'silent' });
+    const send = (n: number) => `select $schema.send('job', '${n}', '{"type": "GO"}', input => '${n}');`;
+    const expectCreated = (total: number) =>
+      expect.poll(async () => (await client.actors('job').count()).count, PATIENT).toBe(total);
+    // Several workers order only the jobs that wait, and only to the millisecond.
+    await sql(send(0));
+    if (count > 1) await expect.poll(() => started, PATIENT).toEqual([0]);
+    const pause = count > 1 ? 'select pg_sleep(0.002);' : '';
+    for (let n = 1; n < 31; n += 5)
+      await sql(
+        range(5)
+          .map((more) => send(n + more) + pause)
+          .join(''),
+      );
+    await expectCreated(31);
+    open();
+    await expect.poll(() => started.length, PATIENT).toBe(31);
+    expect(started).toEqual(range(31));
+  });
+
+  it('creates an actor from the first usable input behind its waiting events', async () => {
+    const { query, sql, send, expectSeen, client } = await start(1);
+    const create = (id: string, n: number, input: unknown, key: string | null = null) =>
+      query('select $schema.send($1, $2, $3, $4, $5)', ['cart', id, { type: 'NOTE', n }, key, input]);
+    await create('x', 0, { n: 0 }, 'used');
+    await expectSeen('x', [0, 0], 'cart');
+    await client.actor('cart', 'x').delete();
+    // These are more events than one batch has.
+    await query(`select $schema.send('cart', 'x', jsonb_build_object('type', 'NOTE', 'n', n))
+      from generate_series(1, 300) n`);
+    await create('x', -1, { n: -1 }, 'used');
+    await create('x', -2, { n: 'ten' });
+    await send('cart', 'y', { type: 'NOTE', n: 1 });
+    await create('y', 2, { n: 333 });
+    await create('y', 3, { n: 10 });
+    await expectSeen('y', [20, 2, 4, 6], 'cart');
+    expect(await sql(`select from $schema.actors where id = 'x'`)).toHaveLength(0);
+    await create('x', 301, { n: 0 });
+    await create('x', 302, { n: 7 });
+    await expectSeen(
+      'x',
+      range(303).map((n) => 2 * n),
+      'cart',
+    );
+  });
+
+  it('shows the dead letters of an actor that an input has failed to create', async () => {
+    const { query, urls } = await start(1);
+    await query(`select $schema.send('cart', 'x', '{"type": "NOTE", "n": 1}', input => '{"n": 333}')`);
+    const stderr = vi.spyOn(process.stderr, 'write').mockReturnValue(true);
+    onTestFinished(() => stderr.mockRestore());
+    const show = async () => [
+      await actorsCommand(['show', 'cart', 'x', '--via', urls[0]!]),
+      stderr.mock.lastCall?.[0],
+    ];
+    await expect
+      .poll(show, PATIENT)
+      .toEqual([1, expect.stringMatching(/cart x does not exist\n +dead letters +NOTE from sql/)]);
   });
 
   it('delivers an event before a later timer, although no worker has seen the event yet', async () => {

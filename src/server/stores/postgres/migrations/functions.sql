@@ -510,7 +510,7 @@ end $$;
 
 -- Returns the outbox messages that the current owner has not counted yet, without their events. Owners mark messages
 -- oldest first, so a higher epoch means an older message. Partitions are read in random order, so that none starves.
--- Marks are used because a cursor could skip a transaction that commits late.
+-- Marks are used because a cursor could skip a transaction that commits late. The result is in the order of sending.
 -- If there are more than most, it adds the oldest messages of the urgent receivers and of the latest ones, so that
 -- neither a timer nor another sender waits until a broadcast has been counted.
 create or replace function find_messages(
@@ -520,23 +520,24 @@ create or replace function find_messages(
   return query
     with oldest as (
       select o.* from (select * from unnest(held, epochs) h (partition, epoch) order by random()) h, lateral (
-        select o.id, o.receiver, o.sender, o.characters, o.is_dead_letter from outbox o
+        select o.id, o.receiver, o.sender, o.characters, o.is_dead_letter, o.position, o.index, o.place from outbox o
         where o.partition = h.partition and o.epoch < h.epoch
         order by o.epoch desc, o.position, o.index, o.place limit most) o
       limit most),
     receivers (name) as (
       select unnest(urgent) collate "C"
-      union (select o.receiver from outbox o where o.position > 0 order by o.position desc limit most / 8))
-    select * from oldest
-    union all
-    select o.id, o.receiver, o.sender, o.characters, o.is_dead_letter from receivers r, lateral (
-      select * from (
-        select * from outbox o where o.receiver = r.name and o.is_dead_letter
-        union all (
-          select * from outbox o where o.receiver = r.name and not o.is_dead_letter
-          order by o.position, o.index, o.place limit 8)) o
-      where o.epoch < epochs[array_position(held, o.partition)] order by o.position, o.index, o.place limit 8) o
-    where (select count(*) from oldest) = most and o.id not in (select f.id from oldest f);
+      union (select o.receiver from outbox o where o.position > 0 order by o.position desc limit most / 8)),
+    added as (
+      select o.id, o.receiver, o.sender, o.characters, o.is_dead_letter, o.position, o.index, o.place from receivers r, lateral (
+        select * from (
+          select * from outbox o where o.receiver = r.name and o.is_dead_letter
+          union all (
+            select * from outbox o where o.receiver = r.name and not o.is_dead_letter
+            order by o.position, o.index, o.place limit 8)) o
+        where o.epoch < epochs[array_position(held, o.partition)] order by o.position, o.index, o.place limit 8) o
+      where (select count(*) from oldest) = most and o.id not in (select f.id from oldest f))
+    select o.id, o.receiver, o.sender, o.characters, o.is_dead_letter
+    from (select * from oldest union all select * from added) o order by o.position, o.index, o.place;
 end $$;
 
 -- Returns a receiver's oldest messages after after_id, limited by count (most) and by total size (most_characters). If
