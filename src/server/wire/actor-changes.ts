@@ -66,6 +66,8 @@ export type OutboxMessage = {
   readonly to: string;
   /** When it was sent, in milliseconds since 1970. It precedes the receiver's timers that are not due before then. */
   readonly sentMs: number;
+  /** The microseconds after `sentMs` of an external event, from 0 to 999. They order the invocations that it starts. */
+  readonly sentMicros?: number;
   /** The `sessionId` of a child of the receiver; left out for the receiver itself. */
   readonly child?: string;
   /**

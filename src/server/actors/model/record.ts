@@ -231,7 +231,8 @@ export function explainActor(row: ActorRow, sinceMs: number, nowMs: number): Jso
     })),
     invocations: children.flatMap(({ id, src, key, invocation }) => {
       if (invocation === undefined) return [];
-      const { kind, sinceMs: since, attempts, isWaiting = false, error = null, retryMs = null } = invocation;
+      const { kind, attempts, isWaiting = false, error = null, retryMs = null } = invocation;
+      const since = Math.floor(invocation.sinceMs);
       const ageMs = Math.max(0, Math.round(nowMs - since));
       const waitsFor = !isWaiting ? null : retryMs !== null && retryMs > nowMs ? 'retry' : 'slot';
       const wait = { waiting: isWaiting, waitsFor, concurrencyKey: invocation.concurrencyKey ?? null };

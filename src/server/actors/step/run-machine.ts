@@ -165,7 +165,8 @@ export function runMachine(
 /** Makes invocations as old as the SQL call that causes them, because workers deliver such events at different times. */
 function backdate(context: StepContext, cause: Cause): StepContext {
   if (cause.type !== 'message' || !cause.message.isExternal) return context;
-  return { ...context, sinceMs: Math.min(context.nowMs, cause.message.sentMs) };
+  const { sentMs, sentMicros = 0 } = cause.message;
+  return { ...context, sinceMs: sentMs + sentMicros / 1000 };
 }
 
 /**

@@ -113,14 +113,13 @@ describe.skipIf(!hasPostgres)('send', () => {
     const send = (n: number) => `select $schema.send('job', '${n}', '{"type": "GO"}', input => '${n}');`;
     const expectCreated = (total: number) =>
       expect.poll(async () => (await client.actors('job').count()).count, PATIENT).toBe(total);
-    // Several workers order only the jobs that wait, and only to the millisecond.
+    // Several workers order only the jobs that wait.
     await sql(send(0));
     if (count > 1) await expect.poll(() => started, PATIENT).toEqual([0]);
-    const pause = count > 1 ? 'select pg_sleep(0.002);' : '';
     for (let n = 1; n < 31; n += 5)
       await sql(
         range(5)
-          .map((more) => send(n + more) + pause)
+          .map((more) => send(n + more))
           .join(''),
       );
     await expectCreated(31);

@@ -953,6 +953,7 @@ declare
   receiver constant text := replace(name, E'\x01', E'\x01' || '1');
   body constant text := event;
   input_text constant text := input;
+  sent_micros constant bigint := extract(epoch from clock_timestamp()) * 1000000;
   problem constant text := case
     when coalesce(octet_length(type), 0) not between 1 and 511 then 'type must have 1 to 511 bytes'
     when coalesce(octet_length(id), 0) not between 1 and 1024 then 'id must have 1 to 1024 bytes'
@@ -982,7 +983,7 @@ begin
     receiver || E'\n' || escape_key(idempotency_key),
     'sql/' || txid_current(),
     json_strip_nulls(json_build_object('id', message_id, 'from', 'sql/' || session_user, 'to', name, 'event', body, 'input', input_text,
-      'sentMs', floor(extract(epoch from clock_timestamp()) * 1000)::bigint, 'isExternal', true, 'idempotencyKey', idempotency_key)));
+      'sentMs', sent_micros / 1000, 'sentMicros', sent_micros % 1000, 'isExternal', true, 'idempotencyKey', idempotency_key)));
   return message_id;
 end $$;
 revoke execute on function send from public;
