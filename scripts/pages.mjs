@@ -2,6 +2,7 @@
 import { createHash } from 'node:crypto';
 import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { gzipSync } from 'node:zlib';
+import { transformSync } from 'esbuild';
 
 const PAGE = 'src/tools/ui/inspect/page';
 const PLAY = 'src/tools/ui/play/page';
@@ -57,7 +58,8 @@ async function buildPlayPage(build) {
 /** Fills src/tools/ui/page.html with the head of the last folder, with the styles of all folders, and with the script. */
 function pageOf(folders, script, ...laterScripts) {
   const sheets = [`${PAGE}/shared.css`, ...folders.map((folder) => `${folder}/style.css`)];
-  const style = sheets.map((file) => readFileSync(file, 'utf8')).join('');
+  const css = sheets.map((file) => readFileSync(file, 'utf8')).join('');
+  const style = transformSync(css, { loader: 'css', minifyWhitespace: true }).code;
   // All drawings of charts contain the same style.
   const [, drawingStyle] = /<style>([^<]*)</.exec(drawings().raft);
   const parts = {
