@@ -24,7 +24,7 @@ async function watch(trial: Trial, urls: readonly string[]): Promise<void> {
 
 /** Actors that get events. Their ids are beyond those of the watched ones. */
 const BUSY_IDS = range(100_000, 100_004);
-const EVENTS = 30;
+const EVENTS = 60;
 
 async function warmUp(trial: Trial, url: string): Promise<void> {
   await trial.sendAll(url, BUSY_IDS.length, (position) => createAccount(BUSY_IDS[position]!));
@@ -33,7 +33,8 @@ async function warmUp(trial: Trial, url: string): Promise<void> {
 
 /** The CPU time per event at ten events per second, so that each is followed by a poll of its own. */
 async function measureRareEvents(trial: Trial, url: string): Promise<number> {
-  await sleep(1000);
+  // Workers share out their partitions, and finish opening the streams.
+  await sleep(8000);
   const ask = await trial.connect(url);
   const cpuMs = await trial.measure(async () => {
     for (const event of range(EVENTS))
