@@ -32,8 +32,11 @@ type Check = { position: number; is_complete: boolean; is_current: boolean };
 
 /** The minimum interval at which the database is polled for actor steps that other workers have committed. */
 const POLL_MS = 50;
-/** Once no watched actor has changed for `afterMs`, the polls are the only cost of the streams, so they slow down. */
-const QUIET = { afterMs: 1000, pollMs: 100 } as const;
+/**
+ * While no watched actor changes, the polls are the only cost of the streams, so they slow down. Their interval is this
+ * share of the time since the latest change, up to `maxMs`.
+ */
+const QUIET = { share: 1 / 20, maxMs: 200 } as const;
 /**
  * The backoff factor for slow polls. The pause after a poll is this multiple of the poll's duration, up to one second.
  */
@@ -171,8 +174,8 @@ export class StepStreams {
         await this.#findChanged().catch((error) => this.#noteFailure(error));
         await this.#readDue();
       }
-      const leastMs = this.size > 0 && beganMs > this.#searchedMs + QUIET.afterMs ? QUIET.pollMs : POLL_MS;
-      this.#pollAfter(Math.min(20 * POLL_MS, Math.max(leastMs, REST * (monotonicMs() - beganMs))));
+      const quietMs = this.size > 0 ? Math.min(QUIET.maxMs, QUIET.share * (beganMs - this.#searchedMs)) : 0;
+      this.#pollAfter(Math.min(20 * POLL_MS, Math.max(POLL_MS, quietMs, REST * (monotonicMs() - beganMs))));
     };
     if (!this.#isClosed) this.#timers.set('stream poll', delayMs, poll);
   }
