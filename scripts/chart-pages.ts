@@ -1,12 +1,13 @@
 import { catalogue } from '../machines/index.ts';
 import { NOTHING_DECLARED } from '../src/core/runtime/introspection/declarations.ts';
 import { type ChartModel, modelOf } from '../src/core/runtime/introspection/model.ts';
-import type { OutputFile } from '../src/tools/ui/charts/formats/format.ts';
+import { drawModel } from '../src/tools/ui/charts/draw/index.ts';
 import { diagramOf } from '../src/tools/ui/charts/formats/mermaid.ts';
-import { svg } from '../src/tools/ui/charts/formats/svg.ts';
 import { overviewOf } from '../src/tools/ui/charts/overview.ts';
 import { LEGEND, type Section, sectionsOf } from '../src/tools/ui/charts/sections.ts';
 import { readDeclarations } from './declarations.ts';
+
+type OutputFile = { readonly name: string; readonly content: string };
 
 /** The charts of the catalogue, with what their TypeScript types say. */
 export function documentedCharts(): ChartModel[] {
@@ -31,15 +32,13 @@ export function drawingNamesOf({ name, overview }: ChartModel): readonly string[
 
 /** The SVG files of docs/charts: each chart, and its overview if it has one. */
 export async function drawingsOf(charts: readonly ChartModel[]): Promise<readonly OutputFile[]> {
-  const overviews = await svg.files(charts.filter(({ overview }) => overview !== null).map(overviewOf));
-  const drawings = [
-    ...(await svg.files(charts)),
-    ...overviews.map(({ name, content }) => ({ name: name.replace('.svg', OVERVIEW_ENDING), content })),
-  ];
-  return drawings.map(({ name, content }) => ({
-    name,
-    content: String(content).replace('>', `>${GENERATED}`),
-  }));
+  const files: OutputFile[] = [];
+  const draw = async (name: string, chart: ChartModel) =>
+    files.push({ name, content: (await drawModel(chart)).replace('>', `>${GENERATED}`) });
+  for (const chart of charts) await draw(`${chart.name}.svg`, chart);
+  for (const chart of charts)
+    if (chart.overview !== null) await draw(chart.name + OVERVIEW_ENDING, overviewOf(chart));
+  return files;
 }
 
 const OVERVIEW_ENDING = '-overview.svg';

@@ -7,13 +7,12 @@ import { isProtocol } from '../../core/maelstrom/protocol/load.ts';
 import { machinesIn, withChildMachines } from '../../core/runtime/introspection/machines.ts';
 import { modelOf, type Subject } from '../../core/runtime/introspection/model.ts';
 import { UsageError, writing } from '../../core/util/usage.ts';
-import type { OutputFile } from '../ui/charts/formats/format.ts';
 import { FORMATS } from '../ui/charts/formats/index.ts';
 import { overviewOf } from '../ui/charts/overview.ts';
 import { choice, command, helpList, parse } from './command.ts';
 
-const FORMAT_NAMES = FORMATS.map(({ name }) => name);
-const OVERVIEW_FORMATS = FORMATS.filter(({ showsOverviews }) => showsOverviews).map(({ name }) => name);
+const FORMAT_NAMES = Object.keys(FORMATS);
+const OVERVIEW_FORMATS = FORMAT_NAMES.filter((name) => !FORMATS[name]!.lacksOverviews);
 
 const CHARTS = command(
   'charts',
@@ -33,7 +32,7 @@ const CHARTS = command(
     'after',
     helpList(
       'Formats:',
-      FORMATS.map(({ name, purpose }) => [name, purpose]),
+      Object.entries(FORMATS).map(([name, { purpose }]) => [name, purpose]),
     ),
   )
   .addHelpText(
@@ -61,8 +60,8 @@ export async function chartsCommand(args: readonly string[]): Promise<number> {
   if (given === null) return 0;
   const [names] = given.operands;
   const name = given.format ?? (given.out === undefined ? 'mermaid' : 'svg');
-  const format = FORMATS.find((one) => one.name === name);
-  if (given.overview && format?.showsOverviews === false) {
+  const { ending, lacksOverviews, contentOf } = FORMATS[name]!;
+  if (given.overview && lacksOverviews) {
     throw new UsageError(
       `--overview does not work with --format ${name}`,
       `it takes --format ${OVERVIEW_FORMATS.join(', ')}`,
@@ -77,8 +76,9 @@ export async function chartsCommand(args: readonly string[]): Promise<number> {
   }
   const models = (await subjectsOf(names)).map(modelOf);
   const charts = given.overview ? models.map(overviewOf) : models;
-  const files = (await format?.files(charts)) ?? [];
-  if (given.out === undefined) for (const { content } of files) process.stdout.write(content);
+  const files = new Map<string, string | Uint8Array>();
+  for (const chart of charts) files.set(chart.name + ending, await contentOf(chart));
+  if (given.out === undefined) for (const content of files.values()) process.stdout.write(content);
   else write(given.out, files);
   return 0;
 }
@@ -133,9 +133,9 @@ function withUniqueNames(subjects: readonly Subject[]): Subject[] {
   });
 }
 
-function write(folder: string, files: readonly OutputFile[]): void {
+function write(folder: string, files: ReadonlyMap<string, string | Uint8Array>): void {
   writing('--out', folder, () => mkdirSync(folder, { recursive: true }), 'directory');
-  for (const { name, content } of files) {
+  for (const [name, content] of files) {
     const path = join(folder, name);
     writing('--out', folder, () => writeFileSync(path, content), 'directory');
     process.stdout.write(`${path}\n`);

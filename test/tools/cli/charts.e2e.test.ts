@@ -109,7 +109,8 @@ describe('actorum charts', () => {
 
   it('lists every chart and format in its help', async () => {
     const help = await run('--help');
-    for (const { name } of [...catalogue, ...FORMATS]) expect(help).toContain(`  ${name} `);
+    for (const name of [...catalogue.map((entry) => entry.name), ...Object.keys(FORMATS)])
+      expect(help).toContain(`  ${name} `);
   });
 
   it.each([
@@ -118,7 +119,7 @@ describe('actorum charts', () => {
       'there is no chart "rafft"',
       `name a file, such as ./rafft.ts, or one of ${catalogue.map(({ name }) => name).join(', ')}`,
     ],
-    [['--format', 'gif'], '--format is "gif"', `it takes ${inWords(FORMATS.map(({ name }) => name))}`],
+    [['--format', 'gif'], '--format is "gif"', `it takes ${inWords(Object.keys(FORMATS))}`],
     [
       ['--overview', '--format', 'json'],
       '--overview does not work with --format json',
@@ -158,16 +159,13 @@ describe('actorum charts', () => {
 const SMALL = catalogue.filter(({ name }) => name === 'session' || (SOAK && name === 'linear-register'));
 
 describe('every format', () => {
-  it.each(FORMATS.map((format) => [format.name, format] as const))(
-    '%s writes the same text for the same chart',
-    async (_, format) => {
-      const models = () => SMALL.map(modelOf);
-      const files = await format.files(models());
-      expect(files).toEqual(await format.files(models()));
-      expect(new Set(files.map(({ name }) => name)).size).toBe(files.length);
-      for (const { content } of files) if (typeof content === 'string') expect(content).toMatch(/[^\n]\n$/);
-    },
-  );
+  it.each(Object.entries(FORMATS))('%s writes the same text for the same chart', async (_, format) => {
+    for (const entry of SMALL) {
+      const content = await format.contentOf(modelOf(entry));
+      expect(content).toEqual(await format.contentOf(modelOf(entry)));
+      if (typeof content === 'string') expect(content).toMatch(/[^\n]\n$/);
+    }
+  });
 });
 
 it('draws the child machines of a protocol, and names their messages', async () => {

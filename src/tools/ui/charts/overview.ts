@@ -1,3 +1,4 @@
+import { groups } from 'd3-array';
 import { findOwn } from '../../../core/runtime/introspection/declarations.ts';
 import {
   type ChartModel,
@@ -139,7 +140,5 @@ function transitionOf({ to, transition }: Move): TransitionModel {
 function distinct(transitions: readonly TransitionModel[]): TransitionModel[] {
   const keyOf = ({ event, guard, words, targetIds }: TransitionModel) =>
     JSON.stringify([words ?? [event, guard], targetIds]);
-  return transitions.filter(
-    (one, index) => transitions.findIndex((other) => keyOf(other) === keyOf(one)) === index,
-  );
+  return groups(transitions, keyOf).map(([, equal]) => equal[0]!);
 }

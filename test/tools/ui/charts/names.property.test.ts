@@ -74,14 +74,14 @@ const ORACLES: { readonly [format: string]: (output: string, chart: ChartModel, 
 };
 
 describe('awkward names stay text', () => {
-  it.each(FORMATS)('in $name', async (format) => {
+  it.each(Object.entries(FORMATS))('in %s', async (name, format) => {
     await fc.assert(
       fc.asyncProperty(names, async (given) => {
         const chart = createChart(given);
-        const [{ content } = { content: '' }] = await format.files([chart]);
-        ORACLES[format.name]!(Buffer.from(content).toString(), chart, given);
+        const content = await format.contentOf(chart);
+        ORACLES[name]!(Buffer.from(content).toString(), chart, given);
       }),
-      { numRuns: MORE * ({ svg: 20, html: 5, png: 3 }[format.name] ?? 100) },
+      { numRuns: MORE * ({ svg: 20, html: 5, png: 3 }[name] ?? 100) },
     );
   });
 

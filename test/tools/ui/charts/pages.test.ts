@@ -8,7 +8,7 @@ import { faultsOf } from '../../../../scripts/chart-faults.ts';
 import { documentedCharts, drawingNamesOf, drawingsOf, pagesOf } from '../../../../scripts/chart-pages.ts';
 import { modelOf } from '../../../../src/core/runtime/introspection/model.ts';
 import { pageOf } from '../../../../src/tools/ui/charts/formats/html.ts';
-import { json } from '../../../../src/tools/ui/charts/formats/json.ts';
+import { FORMATS } from '../../../../src/tools/ui/charts/formats/index.ts';
 import { SOAK } from '../../../support/more.ts';
 
 const FOLDER = fileURLToPath(new URL('../../../../docs/charts', import.meta.url));
@@ -159,8 +159,8 @@ describe('a definition', () => {
   it.each(catalogue.map((entry) => [entry.name, entry.machine] as const))(
     'creates the same chart again: %s',
     async (name, machine) => {
-      const [file] = await json.files(charts.filter((chart) => chart.name === name));
-      const again = createMachine(JSON.parse(String(file?.content)));
+      const content = await FORMATS.json!.contentOf(charts.find((chart) => chart.name === name)!);
+      const again = createMachine(JSON.parse(String(content)));
       expect(again.id).toBe(machine.id);
       expect([...again.events].sort()).toEqual([...machine.events].sort());
       expect(JSON.stringify(again.definition)).toBe(JSON.stringify(machine.definition));

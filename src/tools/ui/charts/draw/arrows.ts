@@ -1,3 +1,4 @@
+import { groups, sum } from 'd3-array';
 import {
   type ChartModel,
   type StateModel,
@@ -62,19 +63,13 @@ export function arrowsOf(
 export function measureArrows({ root }: ChartModel): number {
   const all = withInner(root);
   const order = new Map(all.map(({ id }, index) => [id, index]));
-  const lengths = all.flatMap((source, from) =>
-    groupsOf(source).flatMap(([targets]) => targets.map((to) => Math.abs((order.get(to) ?? 0) - from) || 1)),
+  return sum(all, (source, from) =>
+    sum(groupsOf(source), ([targets]) => sum(targets, (to) => Math.abs((order.get(to) ?? 0) - from) || 1)),
   );
-  return lengths.reduce((sum, length) => sum + length, 0);
 }
 
 /** Groups the transitions of a state by their targets. */
 function groupsOf({ transitions }: StateModel): [readonly string[], TransitionModel[]][] {
-  const groups = new Map<string, [readonly string[], TransitionModel[]]>();
-  for (const transition of transitions.filter(({ targets }) => targets.length > 0)) {
-    const key = transition.targetIds.join(' ');
-    const group = groups.get(key) ?? [transition.targetIds, []];
-    groups.set(key, [group[0], [...group[1], transition]]);
-  }
-  return [...groups.values()];
+  const leaving = transitions.filter(({ targets }) => targets.length > 0);
+  return groups(leaving, ({ targetIds }) => targetIds.join(' ')).map(([, all]) => [all[0]!.targetIds, all]);
 }

@@ -1,3 +1,4 @@
+import { groups } from 'd3-array';
 import { baseName } from '../../../../core/runtime/introspection/labels.ts';
 import type {
   ActionKind,
@@ -179,14 +180,10 @@ function eventWord({ event, label }: TransitionModel): TextSpan[] {
 
 /** Groups transitions that do the same for different events, if each is the only one for its event. */
 function alike(transitions: readonly TransitionModel[]): TransitionModel[][] {
-  const groups = new Map<string, TransitionModel[]>();
-  for (const transition of transitions) {
-    const { event, index, guard, actions, leadsTo, reenters } = transition;
+  return groups(transitions, ({ event, index, guard, actions, leadsTo, reenters }) => {
     const isOnly = transitions.filter((other) => other.event === event).length === 1;
-    const key = JSON.stringify([guard ?? index > 0, actions, leadsTo, reenters, isOnly ? '' : event]);
-    groups.set(key, [...(groups.get(key) ?? []), transition]);
-  }
-  return [...groups.values()];
+    return JSON.stringify([guard ?? index > 0, actions, leadsTo, reenters, isOnly ? '' : event]);
+  }).map(([, group]) => group);
 }
 
 /** Arranges rows, from `top` on, in columns of about the same height. */

@@ -4,7 +4,7 @@ import {
   type TransitionModel,
   withInner,
 } from '../../../../core/runtime/introspection/model.ts';
-import { escaped, escapedAttribute } from '../../../../core/util/html/markup.ts';
+import { escaped, escapedAttribute, rounded as n } from '../../../../core/util/html/markup.ts';
 import { parseStatePath } from '../../../../core/util/state-paths.ts';
 import type { Arrow } from './arrows.ts';
 import { anyOf, dotOf } from './arrows.ts';
@@ -228,8 +228,4 @@ function eventsOf(transitions: readonly TransitionModel[]): string {
 
 function rectOf({ x, y, width, height }: Rect): string {
   return `x="${n(x)}" y="${n(y)}" width="${n(width)}" height="${n(height)}"`;
-}
-
-function n(value: number): string {
-  return String(Math.round(value * 10) / 10);
 }

@@ -4,16 +4,6 @@ import { drawModel } from '../draw/index.ts';
 import { CHART_STYLE, drawingStyle } from '../draw/style.ts';
 import { overviewOf } from '../overview.ts';
 import { LEGEND, type Section, sectionsOf } from '../sections.ts';
-import { fileForEach } from './format.ts';
-
-/** A page with the drawing and the tables of a chart. */
-export const html = fileForEach(
-  'html',
-  'a self-contained page with the drawing and tables of states, events and guards',
-  '.html',
-  (chart) => pageOf([chart]),
-  { showsOverviews: true },
-);
 
 const PAGE_STYLE = `
 :root { color-scheme: light dark; --text: #1c2530; --back: #ffffff; --faint: #59636e; --edge: #d5dbe2; --tint: #f6f8fa; --link: #0a58b8; }

@@ -1,10 +1,40 @@
-import type { Format } from './format.ts';
-import { html } from './html.ts';
-import { json } from './json.ts';
-import { mermaid } from './mermaid.ts';
-import { png } from './png.ts';
-import { svg } from './svg.ts';
-import { xstate } from './xstate.ts';
+import type { ChartModel } from '../../../../core/runtime/introspection/model.ts';
+import { drawModel } from '../draw/index.ts';
+import { pageOf } from './html.ts';
+import { diagramOf } from './mermaid.ts';
+import { pngOf } from './png.ts';
+import { xstateSourceOf } from './xstate.ts';
 
-/** All formats, the default first. */
-export const FORMATS: readonly Format[] = [mermaid, svg, png, json, xstate, html];
+/** An output format, with one file for each chart. */
+type Format = {
+  /** A short description for the help text. */
+  readonly purpose: string;
+  readonly ending: string;
+  /** True if it cannot show an overview (`overview.ts`). */
+  readonly lacksOverviews?: true;
+  /** Text ends with a line feed. The same chart always gives the same content. */
+  contentOf(chart: ChartModel): string | Promise<string | Uint8Array>;
+};
+
+/** The formats by their names for `--format`, the default first. */
+export const FORMATS: { readonly [name: string]: Format } = {
+  mermaid: { purpose: 'a Mermaid state diagram, as GitHub draws it', ending: '.mmd', contentOf: diagramOf },
+  svg: { purpose: 'a drawing, with colours for light and dark mode', ending: '.svg', contentOf: drawModel },
+  png: { purpose: 'a raster image, for programs that cannot display SVG', ending: '.png', contentOf: pngOf },
+  json: {
+    purpose: "the chart's definition, as XState's tools read it",
+    ending: '.json',
+    lacksOverviews: true,
+    contentOf: ({ definition }) => `${JSON.stringify(definition, null, 2)}\n`,
+  },
+  xstate: {
+    purpose: 'source code that can be pasted into the Stately editor or opened with the XState extension',
+    ending: '.xstate.js',
+    contentOf: xstateSourceOf,
+  },
+  html: {
+    purpose: 'a self-contained page with the drawing and tables of states, events and guards',
+    ending: '.html',
+    contentOf: (chart) => pageOf([chart]),
+  },
+};

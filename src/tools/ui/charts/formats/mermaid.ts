@@ -7,20 +7,6 @@ import {
 import { printable } from '../../../../core/util/html/markup.ts';
 import { formatStatePath, parseStatePath } from '../../../../core/util/state-paths.ts';
 import { wrap } from '../../../../core/util/wrap.ts';
-import { fileForEach } from './format.ts';
-
-/**
- * Mermaid state diagrams, as GitHub shows them. Transitions to another state are arrows. Everything else is text in
- * the state's box, as in UML. In Mermaid, a state with inner states cannot have text, nor arrows to its own inner
- * states. So its transitions are on an additional box, "in any state of …".
- */
-export const mermaid = fileForEach(
-  'mermaid',
-  'a Mermaid state diagram, as GitHub draws it',
-  '.mmd',
-  diagramOf,
-  { showsOverviews: true },
-);
 
 /** The longest line in a box, in characters, because Mermaid does not wrap lines there. */
 const BOX_WIDTH = 46;
@@ -29,6 +15,11 @@ const BOX_WIDTH = 46;
 const RESERVED =
   /^(?:state|statediagram|as|note|class|classdef|style|scale|default|click|href|acctitle|accdescr|.*direction|hide|end|start|root|any)$/i;
 
+/**
+ * Mermaid state diagrams, as GitHub shows them. Transitions to another state are arrows. Everything else is text in
+ * the state's box, as in UML. In Mermaid, a state with inner states cannot have text, nor arrows to its own inner
+ * states. So its transitions are on an additional box, "in any state of …".
+ */
 export function diagramOf({ title, root, states }: ChartModel): string {
   // Mermaid separates regions only inside a state, and an arrow to the whole machine needs one to end at.
   const isInside = root.type === 'parallel' || arrowsWithin(root).some(({ to }) => to === '');

@@ -3,24 +3,15 @@ import { listOf } from '../../../../core/runtime/introspection/machines.ts';
 import type { ChartModel } from '../../../../core/runtime/introspection/model.ts';
 import { formatKey, quote } from '../../../../core/util/javascript.ts';
 import { isFields } from '../../../../core/wire/values.ts';
-import { fileForEach } from './format.ts';
+
+/** Stands in for a delay that the chart computes. */
+const PLACEHOLDER_DELAY_MS = 1000;
 
 /**
  * The chart as a separate source file: one call of `createMachine` with a literal config, which Stately's editor and
  * the XState extension can read. Guards and actions have their names and empty implementations, because XState throws
  * an error for a guard without one. So no guard can choose between transitions, and the reader chooses by events.
  */
-export const xstate = fileForEach(
-  'xstate',
-  'source code that can be pasted into the Stately editor or opened with the XState extension',
-  '.xstate.js',
-  xstateSourceOf,
-  { showsOverviews: true },
-);
-
-/** Stands in for a delay that the chart computes. */
-const PLACEHOLDER_DELAY_MS = 1000;
-
 export function xstateSourceOf(chart: ChartModel): string {
   const { title, purpose, delaysMs } = chart;
   const definition = chart.definition as StateConfig;
