@@ -13,22 +13,16 @@ const MAX_FOLDERS = 2000;
  * @param command the name of the command and its arguments
  */
 export async function runAfterChanges(files: readonly string[], command: readonly string[]): Promise<never> {
-  let hasChanged = true;
-  let wake = () => {};
-  watchModules(files, () => {
-    hasChanged = true;
-    wake();
-  });
+  let markChanged = () => {};
+  watchModules(files, () => markChanged());
   const program = [...process.execArgv, process.argv[1]!];
   for (;;) {
-    while (!hasChanged) {
-      await new Promise<void>((changed) => {
-        wake = changed;
-      });
-    }
-    hasChanged = false;
+    const changed = new Promise<void>((mark) => {
+      markChanged = mark;
+    });
     const child = spawn(process.execPath, [...program, ...command], { stdio: 'inherit' });
     await new Promise((ended) => child.once('exit', ended));
+    await changed;
   }
 }
 

@@ -36,15 +36,7 @@ function parseWebSocketUrl(text: string): string {
 }
 
 /** The selected outputs. */
-export type Watched = {
-  readonly trace: string | null;
-  /** The port of the live view. */
-  readonly inspect: number | null;
-  /** The WebSocket server that receives the messages of `@statelyai/inspect`. */
-  readonly inspectUrl: string | null;
-  /** Whether a node records its messages. Stately shows none, and `actorum test` records those that it carries. */
-  readonly wantsMessages: boolean;
-};
+export type Watched = NonNullable<ReturnType<typeof readObservers>>;
 
 /**
  * `fd:N` is a file descriptor that the process has inherited. `actorum test` reads the traces of its nodes in this
@@ -59,12 +51,15 @@ type Given = {
 };
 
 /** @returns null when there are no observers */
-export function readObservers({ trace, inspect, inspectUrl }: Given): Watched | null {
+export function readObservers({ trace, inspect, inspectUrl }: Given) {
   if (trace === undefined && inspect === undefined && inspectUrl === undefined) return null;
   return {
     trace: trace ?? null,
+    /** The port of the live view. */
     inspect: inspect === true ? 0 : (inspect ?? null),
+    /** The WebSocket server that receives the messages of `@statelyai/inspect`. */
     inspectUrl: inspectUrl ?? null,
+    /** Whether a node records its messages. Stately shows none, and `actorum test` records those that it carries. */
     wantsMessages: trace === undefined ? inspect !== undefined : !DESCRIPTOR.test(trace),
   };
 }

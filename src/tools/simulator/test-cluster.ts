@@ -1,4 +1,3 @@
-import { sum } from 'd3-array';
 import type { AnyEventObject } from 'xstate';
 import type {
   ClientCall,
@@ -97,7 +96,7 @@ export function startTestCluster(
     },
     advance: (ms) => explainErrors(() => run.pass(ms)),
     get messageCounts() {
-      return Object.fromEntries(Array.from(run.network.sent.counts, ([type, counts]) => [type, sum(counts)]));
+      return Object.fromEntries(run.network.sent.totals);
     },
     call: (client, node, request) => explainErrors(() => run.begin(client, node, request)).wait(),
     begin: (client, node, request) => explainErrors(() => run.begin(client, node, request)),

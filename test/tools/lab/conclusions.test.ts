@@ -1,5 +1,6 @@
 import { expect, it } from 'vitest';
 import type { LabOptions } from '../../../src/tools/lab/experiments/experiment.ts';
+import { ALL_VECTORS } from '../../../src/tools/lab/experiments/experiment.ts';
 import { gapOf } from '../../../src/tools/lab/experiments/schedules.ts';
 import { runLab, surprises } from '../../../src/tools/lab/lab.ts';
 import { page } from '../../../src/tools/lab/report/page.ts';
@@ -41,7 +42,7 @@ it('explains the outcome of each strategy, and says nothing about the others', (
     'commit-wait': /commit-wait/i,
   };
   const experiments = [...SKEWED, 'tombstone', 'amnesia', ...soakOnly('siblings')];
-  for (const { name, keepsSiblings = false } of STRATEGIES) {
+  for (const { name } of STRATEGIES) {
     for (const options of [
       { skewMs: 0 },
       { skewMs: GAP_MS },
@@ -56,7 +57,7 @@ it('explains the outcome of each strategy, and says nothing about the others', (
         expect(text, where).not.toBe('');
         for (const [other, keyword] of Object.entries(keywords))
           if (other !== name) expect(text, where).not.toMatch(keyword);
-        if (!keepsSiblings) expect(text, where).not.toMatch(/vector/i);
+        if (!ALL_VECTORS.includes(name)) expect(text, where).not.toMatch(/vector/i);
       }
     }
   }

@@ -1,5 +1,6 @@
 import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
+import { ALL_VECTORS } from '../../../src/tools/lab/experiments/experiment.ts';
 import type { Script } from '../../../src/tools/lab/script.ts';
 import { tell } from '../../../src/tools/lab/story.ts';
 import { STRATEGIES } from '../../../src/tools/lab/strategies/index.ts';
@@ -49,7 +50,7 @@ describe('in random histories', () => {
   });
 
   it('strategies without siblings leave at most one version, which is the same on all nodes', () => {
-    const names = STRATEGIES.filter(({ keepsSiblings }) => !keepsSiblings).map(({ name }) => name);
+    const names = STRATEGIES.filter(({ name }) => !ALL_VECTORS.includes(name)).map(({ name }) => name);
     fc.assert(
       fc.property(histories, fc.constantFrom(...names), (script, name) => {
         const { shown, story } = outcome(name, script);

@@ -5,6 +5,7 @@ import { join } from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
 import type { Browser } from 'playwright-core';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { ALL_VECTORS } from '../../../src/tools/lab/experiments/experiment.ts';
 import { dataOf, runLab, surprises } from '../../../src/tools/lab/lab.ts';
 import { figuresOf, tablesOf } from '../../../src/tools/lab/report/figures.ts';
 import { page } from '../../../src/tools/lab/report/page.ts';
@@ -88,7 +89,7 @@ describe('the report of the lab', () => {
   });
 
   it('begins without a lost write if no strategy has lost one', () => {
-    const strategies = STRATEGIES.filter(({ keepsSiblings }) => keepsSiblings);
+    const strategies = STRATEGIES.filter(({ name }) => ALL_VECTORS.includes(name));
     const text = page(runLab({ strategies, skewMs: 500, nodes: 3, seed: 1 }, ['skew-loss']));
     expect(text.match(/<header>.*<\/header>/s)![0].match(/<figcaption>.*?<\/figcaption>/g)).toEqual([
       expect.stringContaining('both writes are kept as siblings'),

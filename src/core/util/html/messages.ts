@@ -43,3 +43,12 @@ export function messageText(body: Body): string {
   if (type.includes('.')) return '';
   return type.endsWith('_ok') ? 'ok' : type.replace(/^(kv|vv|ryw)_/, '');
 }
+
+/** An entry of a log, as pictures show it. */
+export type ShownEntry = {
+  readonly index: number;
+  readonly term: number;
+  /** What the entry writes; empty if that is not known. */
+  readonly text: string;
+  readonly isCommitted: boolean;
+};

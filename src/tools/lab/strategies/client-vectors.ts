@@ -10,7 +10,6 @@ export const clientVectors: Strategy = {
   title: 'Version vectors, one entry per client',
   idea: 'Each version has a vector: how many writes of each client its author had read.',
   colour: '#0072b2',
-  keepsSiblings: true,
   joinContexts: joinVectors,
   createReplica: () => keepConcurrent(Number.POSITIVE_INFINITY),
 };

@@ -18,7 +18,6 @@ export const dotted: Strategy = {
   title: 'Dotted version vectors',
   idea: 'Each version has a dot, which identifies the write, and a vector of the writes that its author had read.',
   colour: '#009e73',
-  keepsSiblings: true,
   countsIncarnations: true,
   joinContexts: joinVectorContexts,
   createReplica({ node, nodes, incarnation }) {

@@ -22,7 +22,6 @@ export const serverVectors: Strategy = {
   title: 'One vector per key, no dots',
   idea: 'A write whose client had read all versions replaces them. Any other write is added.',
   colour: '#7f7f7f',
-  keepsSiblings: true,
   joinContexts: joinVectorContexts,
   createReplica({ node }) {
     let held: Held = { vector: EMPTY_VECTOR, versions: [] };

@@ -13,8 +13,6 @@ export type Strategy = {
   readonly idea: string;
   /** Its colour in all plots, after Okabe & Ito (2008), whose colours colour-blind people can distinguish. */
   readonly colour: string;
-  /** It keeps concurrent versions side by side. */
-  readonly keepsSiblings?: true;
   /** A node that has lost its memory gets a new name for its events. */
   readonly countsIncarnations?: true;
   createReplica(setup: ReplicaSetup): Replica;

@@ -1,23 +1,15 @@
 import { lastIndex, slice } from '../../../../machines/raft/log.ts';
 import { read } from '../../../../machines/register/versions.ts';
-import { entryText, valueText } from '../../../core/util/html/messages.ts';
+import { entryText, type ShownEntry, valueText } from '../../../core/util/html/messages.ts';
 import { EPOCH_MS, type SimulatedHost } from '../../simulator/host.ts';
 import type { Seen } from './session.ts';
-
-/** An entry of a log, as pictures show it. */
-export type Held = {
-  readonly index: number;
-  readonly term: number;
-  readonly text: string;
-  readonly isCommitted: boolean;
-};
 
 /** The last `count` entries in the log of a node. If the node is down, they are those on its disk. */
 export function lastEntriesOf(
   { raft, diskChecker }: SimulatedHost,
   count = Number.POSITIVE_INFINITY,
   seen?: Pick<Seen, 'commitIndex'>,
-): Held[] {
+): ShownEntry[] {
   const { log } = raft?.context ?? diskChecker.durable;
   const first = Math.max(log.base.index, lastIndex(log) - count) + 1;
   return slice(log, first, lastIndex(log)).map((entry, at) => ({

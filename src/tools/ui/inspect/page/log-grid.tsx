@@ -1,3 +1,4 @@
+import type { ShownEntry } from '../../../../core/util/html/messages.ts';
 import type { UnseenEntries } from './node-status.ts';
 
 /** The Raft logs of several nodes below each other, for the live view and for the page of `actorum play`. */
@@ -5,20 +6,12 @@ import type { UnseenEntries } from './node-status.ts';
 /** The number of entries in a row. */
 export const COLUMNS = 10;
 
-export type GridEntry = {
-  readonly index: number;
-  readonly term: number;
-  /** What the entry writes; empty if that is not known. */
-  readonly text: string;
-  readonly isCommitted: boolean;
-};
-
 const UNSEEN_TITLES = { compacted: 'committed, and compacted into a snapshot', unknown: 'not recorded' };
 
 export type GridRow = {
   readonly name: string;
   readonly isDown: boolean;
-  readonly entries: readonly GridEntry[];
+  readonly entries: readonly ShownEntry[];
   readonly unseen: UnseenEntries;
 };
 
@@ -35,7 +28,7 @@ export function LogGrid({ rows, first, dispute }: LogGridProps) {
   const indices = Array.from({ length: COLUMNS }, (_, at) => first + at);
   const all = rows.flatMap(({ entries }) => entries);
   const hasCompacted = rows.some(({ unseen }) => unseen.why === 'compacted' && unseen.lastIndex >= first);
-  const isContradicted = ({ index, term }: GridEntry) =>
+  const isContradicted = ({ index, term }: ShownEntry) =>
     all.some((other) => other.index === index && other.term !== term);
   return (
     <>
@@ -84,7 +77,7 @@ export function LogGrid({ rows, first, dispute }: LogGridProps) {
   );
 }
 
-function Slot({ entry, conflicts }: { readonly entry: GridEntry | undefined; readonly conflicts: boolean }) {
+function Slot({ entry, conflicts }: { readonly entry: ShownEntry | undefined; readonly conflicts: boolean }) {
   const mark = conflicts ? 'conflict' : '';
   if (entry === undefined) return <td class={`slot ${mark}`} title={conflicts ? 'missing' : undefined} />;
   const { term, text, isCommitted } = entry;
