@@ -62,7 +62,8 @@ describe.each([
   );
 
   it.each(['--nodes 2', ...soakOnly('--nodes 3')])('is correct without its bug, with %s', async (size) => {
-    expect(await check(`${correct} --crashes 1 ${size}`)).toMatchObject(ending(0, headline));
+    // With both bounds, the search has no time limit that a busy machine could reach.
+    expect(await check(`${correct} --timeouts 3 --crashes 1 ${size}`)).toMatchObject(ending(0, headline));
   });
 });
 
