@@ -44,7 +44,6 @@ const SOCKET_CLOSE_TIMEOUT_MS = 100;
 export class ExecutorProcess implements ExecutorLink {
   readonly #child: ChildProcess;
   readonly #codec = new NodeCodec();
-  readonly #unsent: ReturnType<NodeCodec['encode']>[] = [];
   #listener: ProcessListener;
   #loaded: FromExecutor | null = null;
   /** The reason for the process's exit, if it is known from the process, from its watchdog, or from `kill`. */
@@ -102,15 +101,7 @@ export class ExecutorProcess implements ExecutorLink {
   }
 
   send(commands: Parameters<ExecutorLink['send']>[0]): void {
-    for (const command of commands) this.#unsent.push(this.#codec.encode(command));
-    // A single release only frees an event. It waits for the next message or ping, which saves a wake-up for each call.
-    const [first] = commands;
-    if (this.#unsent.length > 1 || first?.type !== 'release' || first.eventIds.length > 1)
-      this.#postCommands();
-  }
-
-  #postCommands(): void {
-    if (this.#unsent.length > 0) this.post({ type: 'commands', commands: this.#unsent.splice(0) });
+    this.post({ type: 'commands', commands: commands.map((command) => this.#codec.encode(command)) });
   }
 
   post(message: ToExecutor): void {
@@ -118,7 +109,6 @@ export class ExecutorProcess implements ExecutorLink {
   }
 
   ping(): void {
-    this.#postCommands();
     this.#socket(PINGS_FD).write('\n');
   }
 
