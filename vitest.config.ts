@@ -15,7 +15,7 @@ const FILES = ['test', 'examples']
 /** The project of a test file, by its path. `npm test` runs `core` and `isolated`, and `npm run test:all` all four. */
 function projectOf(file: string): 'core' | 'isolated' | 'extended' | 'e2e' {
   // A test that replaces modules needs a process of its own.
-  if (/\/catalogue\.soak\.test\.ts$/.test(file)) return 'isolated';
+  if (/\/(catalogue|new-filter)\.soak\.test\.ts$/.test(file)) return 'isolated';
   // Only `e2e` installs the packages of this example.
   if (file.startsWith('examples/agent/')) return 'e2e';
   // The parts of the server that mostly compute.
