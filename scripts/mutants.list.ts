@@ -1487,4 +1487,22 @@ export const MUTANTS: readonly Mutant[] = [
     test: 'test/server/stores/raft/renewals.test.ts',
     title: 'logs only the leases that need it',
   },
+  // A watcher on one worker sees each commit of another.
+  {
+    name: 'polls: a commit that is not recorded changes no actor',
+    file: 'src/server/stores/postgres/migrations/functions.sql',
+    search: 'case when covered = live.last_index - since then hashes || found_hashes end;',
+    replace: "hashes || coalesce(found_hashes, '[]');",
+    test: 'test/server/stores/postgres/polls.test.ts',
+    title: 'notices those that are gone',
+  },
+  // A counterexample names only the faults that it needs.
+  {
+    name: 'check: a retry replaces a duplicate although the run then passes',
+    file: 'src/tools/model-check/protocol/retries.ts',
+    search: ' && fails(other)',
+    replace: '',
+    test: 'test/tools/model-check/protocol/needed-faults.test.ts',
+    title: 'is blamed if a repeated message does no harm',
+  },
 ];

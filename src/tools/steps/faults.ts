@@ -4,8 +4,11 @@ import { inWords } from '../../core/util/usage.ts';
 
 /** The notes below a failed run that name its faults, each with the assumption that rules it out. */
 
-/** With a `gap`, a message arrives while an earlier one on its link never does. That one is either lost or overtaken. */
-export type NetworkFault = 'loss' | 'duplicate' | 'reordering' | 'gap';
+/**
+ * With a `gap`, a message arrives while an earlier one on its link never does. That one is either lost or overtaken.
+ * A `retry` is a duplicate of a message that its sender repeats, too, so that no assumption rules out its effect.
+ */
+export type NetworkFault = 'loss' | 'duplicate' | 'retry' | 'reordering' | 'gap';
 
 export type RunFaults = {
   readonly network: readonly NetworkFault[];
@@ -26,6 +29,12 @@ const NETWORK_FAULTS = {
   ],
 } as const;
 
+const RETRY_NOTES = {
+  proven: 'These steps also fail without a duplicate, when its sender repeats the message.',
+  possible:
+    'This run has a duplicate of a message that its sender repeats, too. "actorum check" tests whether that has the same effect.',
+};
+
 /** A fault that the protocol rules out already gets no note. An option of the command has asked for it. */
 export function describeFaults(
   { network, roles }: Pick<ProtocolDefinition, 'network' | 'roles'>,
@@ -36,12 +45,14 @@ export function describeFaults(
   const isAllowed = {
     loss: network.lossy,
     duplicate: network.duplicating,
+    retry: network.duplicating,
     reordering: !network.ordered,
     gap: true,
   };
   const notes = faults.network
     .filter((fault) => isAllowed[fault])
     .map((fault) => {
+      if (fault === 'retry') return faults.areNeeded ? RETRY_NOTES.proven : RETRY_NOTES.possible;
       const [name, condition, option] = NETWORK_FAULTS[fault];
       return `${lead} ${name}. If ${condition}, set network: { ${option} }.`;
     });

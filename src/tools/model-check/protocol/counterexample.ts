@@ -122,6 +122,16 @@ function follow(model: ProtocolModel, beginning: Beginning, steps: readonly Prot
   return { beginning, transitions, worlds };
 }
 
+/** Takes the steps of these transitions again, as far as they are possible. They may come from different runs. */
+export function retake(
+  model: ProtocolModel,
+  beginning: Beginning,
+  transitions: readonly LocalTransition[],
+): PathWithWorlds {
+  const steps = transitions.map((one) => toStep(model, toTakenStep(one)));
+  return follow(model, beginning, steps);
+}
+
 /**
  * Removes steps, with the later ones that they have enabled, until each remaining step is needed (Zeller and
  * Hildebrandt, "Simplifying and Isolating Failure-Inducing Input", 2002). Another run may still be shorter.
@@ -131,13 +141,7 @@ export function shrink(
   path: SearchPath,
   fails: (run: PathWithWorlds) => boolean,
 ): PathWithWorlds {
-  const retake = (transitions: readonly LocalTransition[]) =>
-    follow(
-      model,
-      path.beginning,
-      transitions.map((one) => toStep(model, toTakenStep(one))),
-    );
-  let run = retake(path.transitions);
+  let run = retake(model, path.beginning, path.transitions);
   if (!fails(run))
     throw new Nondeterminism(
       'a property is not deterministic, because the same state gave two results; read only its arguments',
@@ -145,7 +149,7 @@ export function shrink(
   for (let before = Number.POSITIVE_INFINITY; run.transitions.length < before; ) {
     before = run.transitions.length;
     for (let index = before - 1; index >= 0; index -= 1) {
-      const shorter = retake(run.transitions.toSpliced(index, 1));
+      const shorter = retake(model, path.beginning, run.transitions.toSpliced(index, 1));
       if (shorter.transitions.length < run.transitions.length && fails(shorter)) run = shorter;
     }
   }

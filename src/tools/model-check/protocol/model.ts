@@ -272,13 +272,15 @@ export class ProtocolModel {
   }
 
   /** The same state in this model, with new allowances of timeouts and crashes. */
-  #adopt({ locals, shared, duplicable }: ProtocolWorld): ProtocolWorld {
-    const { timeouts: timeoutsLeft, crashes } = this.limits;
-    return {
-      locals: locals.map((local) => this.#intern({ ...local, timeoutsLeft })),
-      shared: this.#internShared(this.histories.intern(shared.history.calls), crashes, 0),
-      duplicable,
-    };
+  #adopt(world: ProtocolWorld): ProtocolWorld {
+    const { timeouts, crashes } = this.limits;
+    const shared = this.#internShared(this.histories.intern(world.shared.history.calls), crashes, 0);
+    return { ...this.allowTimeouts(world, timeouts), shared };
+  }
+
+  /** The same state, in which each process has so many timeouts left. */
+  allowTimeouts(world: ProtocolWorld, timeoutsLeft: number): ProtocolWorld {
+    return { ...world, locals: world.locals.map((local) => this.#intern({ ...local, timeoutsLeft })) };
   }
 
   /** @param inbox the duplicable messages for this process */

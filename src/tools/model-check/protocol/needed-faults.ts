@@ -2,11 +2,12 @@ import type { NetworkFault } from '../../steps/faults.ts';
 import { matches, type PathWithWorlds, tallyMessages, toStep, toTakenStep } from './counterexample.ts';
 import type { LocalTransition, ProtocolModel, ProtocolWorld } from './model.ts';
 import type { InternedMessage } from './processes.ts';
+import { replaceDuplicates } from './retries.ts';
 
 /**
- * Finds the faults of the network that a counterexample needs. Each of its steps is needed, and so is a duplicate among
- * them. But it also lacks every needless delivery, which looks like a loss or a reordering. Such a fault counts only if
- * the run no longer fails when those messages arrive.
+ * Finds the faults of the network that a counterexample needs. A fault counts only if the run cannot do without it. A
+ * retry may take the place of a duplicate. And a run lacks every needless delivery, which looks like a loss or a
+ * reordering, so it may fail as well when those messages arrive.
  */
 
 /** The most messages that are added at one point of a run. Replies may cause each other for ever. */
@@ -32,7 +33,9 @@ export function listNeededFaults(
     return repair.added.length === 0 || (repair.isComplete && fails(repair.run)) ? [] : repair.added;
   };
   const { duplicates, undelivered } = tallyMessages(model, run);
-  const faults: NetworkFault[] = duplicates.length > 0 ? ['duplicate'] : [];
+  const faults: NetworkFault[] = [];
+  if (duplicates.length > 0)
+    faults.push(replaceDuplicates(model, run, fails) === null ? 'duplicate' : 'retry');
   const hasLossStep = run.transitions.some(({ cause }) => cause.type === 'loss' && cause.by === 'network');
   if (hasLossStep || (network.lossy && model.isLossy && listNeeded('lossless').length > 0))
     faults.push('loss');

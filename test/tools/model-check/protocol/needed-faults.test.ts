@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest';
 import { assign } from 'xstate';
 import { always, eventually, send } from '../../../../src/core/maelstrom/protocol/index.ts';
 import { check } from '../../../../src/tools/model-check/check.ts';
-import { define, type Options } from './define.ts';
+import { define, type Options, startingWith } from './define.ts';
 
 type Context = { count: number; isMarked: boolean; wasEarly: boolean };
 const change = (update: (context: Context) => Partial<Context>) =>
@@ -79,5 +79,71 @@ describe('a counterexample names no fault', () => {
   it('if it misses its goal as well when every message arrives', () => {
     const property = eventually('it counts to three', (nodes) => of(nodes).count === 3);
     expect(listAdvice(property, {})).toEqual([]);
+  });
+});
+
+describe('a duplicate', () => {
+  const count = change(({ count }) => ({ count: Math.min(count + 1, 2) }));
+  const value = send('n2', { type: 'value' });
+  const again = (actions: unknown) => ({ after: { 100: { target: 'sending', reenter: true, actions } } });
+
+  /** n1 begins with `go`, and n2 counts each `value`. */
+  function checkSender(states: object, options: Options = {}, bounds = {}) {
+    const { initial, states: all } = startingWith(states);
+    const on = { value: { actions: count }, ask: { actions: send('n2', { type: 'value' }) } };
+    const definition = define(
+      { context: { count: 0 }, initial, states: all, on },
+      { failures: 'none', properties: [ONCE], ...options },
+    );
+    const { verdict, text } = check(definition, { nodes: 3, timeouts: 0, ...bounds });
+    return { verdict, text: text.replaceAll(/\s+/g, ' ') };
+  }
+
+  it.each([
+    ['its sender repeats the message', { sending: { entry: value, ...again([]) } }],
+    [
+      'the retry has other fields',
+      { sending: { entry: value, after: { 100: { actions: send('n2', { type: 'value', attempt: 2 }) } } } },
+    ],
+    [
+      'the retry takes several timeouts',
+      {
+        sending: { entry: value, after: { 10: 'a' } },
+        a: { after: { 10: 'b' } },
+        b: { after: { 10: 'sending' } },
+      },
+    ],
+    [
+      'it replies to a request that is repeated',
+      { sending: { entry: send('n3', { type: 'ask' }), ...again([]) } },
+    ],
+    [
+      'a second message of its type is on its way',
+      { sending: { entry: [value, send('n2', { type: 'value', attempt: 2 })] } },
+    ],
+  ])('is not blamed if %s', (_, states) => {
+    const { text } = checkSender(states);
+    expect(text).not.toContain('duplicating: false');
+    expect(text).toContain('also fail without a duplicate');
+    expect(checkSender(states, { network: { duplicating: false } }, { timeouts: 3 }).verdict).toBe(
+      'violated',
+    );
+  });
+
+  it('is not blamed for a missed goal that a retry misses, too', () => {
+    const once = { sending: { entry: value, after: { 100: { actions: value } } } };
+    const properties = [eventually('it counts one', (nodes) => of(nodes).count <= 1)];
+    expect(checkSender(once, { properties }).text).toContain('also fail without a duplicate');
+  });
+
+  it('is blamed if a repeated message does no harm', () => {
+    // n1 counts what it sends, so only a copy of the network is one too many.
+    const states = { sending: { entry: [value, count], ...again([]) } };
+    const properties = [
+      always('none is invented', (nodes) => of(nodes).count <= Object(nodes).n1.context.count),
+    ];
+    expect(checkSender(states, { properties }).text).toContain('duplicating: false');
+    const assumed = { properties, network: { duplicating: false } };
+    expect(checkSender(states, assumed, { timeouts: 3 }).verdict).toBe('holds');
   });
 });
