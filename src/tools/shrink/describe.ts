@@ -56,11 +56,8 @@ function isShown(event: LogEvent): boolean {
   );
 }
 
-/**
- * @param original the run before it was shrunk
- * @param untilMs when the history had shown the failure; infinite if the failure has ended the run
- */
-export function describeRun(run: RecordedRun, original: RecordedRun, untilMs: number): RunDescription {
+/** @param untilMs when the history had shown the failure; infinite if the failure has ended the run */
+export function describeRun(run: RecordedRun, untilMs: number): RunDescription {
   const log = run.log.filter(({ timeMs }) => timeMs <= untilMs);
   const describer = new Describer(run);
   const healed = log.findIndex(({ type }) => type === 'heal');
@@ -84,18 +81,17 @@ export function describeRun(run: RecordedRun, original: RecordedRun, untilMs: nu
     notes: [
       ...new Set(describer.unhandled),
       ...listMissingReenters(describer.effects),
-      ...describeFaults(run.protocol, run.cluster.names, listFaults(run, underFaults, original)),
+      ...describeFaults(run.protocol, run.cluster.names, listFaults(run, underFaults)),
     ],
   };
 }
 
 /** The faults that the steps show. A run that is not shrunk has every fault of the network, which says nothing. */
-function listFaults(run: RecordedRun, log: readonly LogEvent[], original: RecordedRun): RunFaults {
+function listFaults(run: RecordedRun, log: readonly LogEvent[]): RunFaults {
   const network = new Set<NetworkFault>();
   const hasChart = (name: string) => run.cluster.names.includes(name) || run.network.peerClients.has(name);
   const positions = new Map(log.flatMap(({ sent }) => sent).map((message, position) => [message, position]));
   const received = new Set<Sent>();
-  const duplicates: Sent[] = [];
   /** For each link, the position of the latest sent message that has arrived. */
   const latest = new Map<string, number>();
   for (const { type, message } of run instanceof Replay ? log : []) {
@@ -105,21 +101,13 @@ function listFaults(run: RecordedRun, log: readonly LogEvent[], original: Record
       continue;
     }
     const [link, position] = [`${message.src} ${message.dest}`, positions.get(message) ?? 0];
-    if (received.has(message)) duplicates.push(message);
+    if (received.has(message)) network.add('duplicate');
     else if (position < (latest.get(link) ?? 0)) network.add('reordering');
     else latest.set(link, position);
     received.add(message);
   }
-  if (duplicates.length > 0)
-    network.add(duplicates.every((one) => isRepeated(one, original)) ? 'retry' : 'duplicate');
   const crashed = log.flatMap(({ type, actor }) => (type === 'crash' ? actor : []));
   return { network: [...network], crashed, areNeeded: false };
-}
-
-/** Whether its sender sends this message more than once in a run, perhaps with another id. */
-function isRepeated({ src, dest, body }: Sent, { log }: RecordedRun): boolean {
-  const isEqual = (one: Sent) => one.dest === dest && describeBody(one.body) === describeBody(body);
-  return log.filter(({ actor, sent }) => actor === src && sent.some(isEqual)).length > 1;
 }
 
 /** A hang ends in retries that differ only in their numbers. Keeps two of each kind of step, and the last step. */

@@ -69,7 +69,7 @@ export function shrinkFailure(
     best === null
       ? new RecordedRun(protocol, options, records)
       : new Replay(best.setup, best.script, records);
-  const { rows, states, notes } = describeRun(run, original, untilMs);
+  const { rows, states, notes } = describeRun(run, untilMs);
   const diagnosis = { ...createDiagnosis(result, rows, Math.min(untilMs, run.schedule.nowMs)), states };
   const steps = rows.filter((row) => 'node' in row).length;
   const size = `shrunk from ${counted(countSteps(original.log), 'step')}`;

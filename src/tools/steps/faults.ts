@@ -6,7 +6,7 @@ import { inWords } from '../../core/util/usage.ts';
 
 /**
  * With a `gap`, a message arrives while an earlier one on its link never does. That one is either lost or overtaken.
- * A `retry` is a duplicate of a message that its sender repeats, too, so that no assumption rules out its effect.
+ * A `retry` is a duplicate whose effect the protocol also causes itself, so that no assumption rules it out.
  */
 export type NetworkFault = 'loss' | 'duplicate' | 'retry' | 'reordering' | 'gap';
 
@@ -23,16 +23,15 @@ const NETWORK_FAULTS = {
   duplicate: ['a duplicate', 'each message arrives at most once', 'duplicating: false'],
   reordering: ['a message that overtakes an earlier one', 'each link is FIFO', 'ordered: true'],
   gap: [
-    'a message that arrives without an earlier one',
+    'a message that arrives while an earlier one on its link is missing',
     'each link is reliable and FIFO',
     'lossy: false, ordered: true',
   ],
 } as const;
 
 const RETRY_NOTES = {
-  proven: 'These steps also fail without a duplicate, when its sender repeats the message.',
-  possible:
-    'This run has a duplicate of a message that its sender repeats, too. "actorum check" tests whether that has the same effect.',
+  found: 'These steps have a duplicate, but a retry has the same effect, so no assumption rules that out.',
+  notSought: ' That does not rule out a retry with the same effect, which "actorum check" looks for.',
 };
 
 /** A fault that the protocol rules out already gets no note. An option of the command has asked for it. */
@@ -52,9 +51,10 @@ export function describeFaults(
   const notes = faults.network
     .filter((fault) => isAllowed[fault])
     .map((fault) => {
-      if (fault === 'retry') return faults.areNeeded ? RETRY_NOTES.proven : RETRY_NOTES.possible;
+      if (fault === 'retry') return RETRY_NOTES.found;
       const [name, condition, option] = NETWORK_FAULTS[fault];
-      return `${lead} ${name}. If ${condition}, set network: { ${option} }.`;
+      const caveat = fault === 'duplicate' && !faults.areNeeded ? RETRY_NOTES.notSought : '';
+      return `${lead} ${name}. If ${condition}, set network: { ${option} }.${caveat}`;
     });
   const crashed = [...new Set(faults.crashed)];
   if (crashed.length === 0) return notes;

@@ -87,28 +87,7 @@ describe('a shrunk run', () => {
       expect.stringContaining('{number: 1} (duplicate'),
     ]);
     expect(listAdvice(lines)).toEqual(['duplicating: false']);
-  });
-
-  it('suggests no network without duplicates if the sender repeats that message, too', () => {
-    const node = createMachine({
-      context: { sent: 0, count: 0 },
-      on: { ping: { actions: assign(({ context }) => ({ count: context.count + 1 })) } },
-      initial: 'running',
-      states: {
-        running: {
-          entry: [send('n1', { type: 'ping' }), assign(({ context }) => ({ sent: context.sent + 1 }))],
-          after: { 10: { target: 'running', reenter: true } },
-        },
-      },
-    } as object);
-    const isFew = (nodes: NodeSnapshots) => {
-      const sent = Object.values(nodes).reduce((total, { context }) => total + context.sent, 0);
-      return nodes.n1!.context.count <= sent;
-    };
-    const definition = protocol({ node, failures: 'none', properties: [always('none is invented', isFew)] });
-    const { lines, seed } = shrink(definition, 'duplicate:0.05');
-    expect(lines.join(' ').replaceAll(/\s+/g, ' '), seed).toContain('that its sender repeats, too');
-    expect(listAdvice(lines)).toBeNull();
+    expect(lines.join(' ').replaceAll(/\s+/g, ' ')).toContain('does not rule out a retry');
   });
 
   it('names the option that rules out its reordering', () => {

@@ -102,17 +102,25 @@ export function matches(model: ProtocolModel, transition: LocalTransition, step:
   return hasSameHash(toStep(model, toTakenStep(transition)), step);
 }
 
+/** Whether a transition may be taken for a step that is not possible. */
+type StandsIn = (transition: LocalTransition, step: ProtocolStep) => boolean;
+
 /** Takes those of the steps that are possible when their turn comes, until a chart fails or the run leaves the constraint. */
-function follow(model: ProtocolModel, beginning: Beginning, steps: readonly ProtocolStep[]): PathWithWorlds {
+function follow(
+  model: ProtocolModel,
+  beginning: Beginning,
+  steps: readonly ProtocolStep[],
+  standsIn: StandsIn = () => false,
+): PathWithWorlds {
   const transitions: LocalTransition[] = [];
   const worlds = [beginning.world];
   if (beginning.starts.some(({ effect }) => effect?.error)) return { beginning, transitions, worlds };
   for (const step of steps) {
     const world = worlds.at(-1)!;
     if (model.limits.constraint?.holdsIn(world.locals) === false) break;
-    const transition = model
-      .listPossible(world, model.indexOf(step.actor))
-      .find((one) => matches(model, one, step));
+    const possible = model.listPossible(world, model.indexOf(step.actor));
+    const transition =
+      possible.find((one) => matches(model, one, step)) ?? possible.find((one) => standsIn(one, step));
     const next = transition && model.apply(world, transition);
     if (!next) continue;
     transitions.push(transition);
@@ -127,9 +135,10 @@ export function retake(
   model: ProtocolModel,
   beginning: Beginning,
   transitions: readonly LocalTransition[],
+  standsIn?: StandsIn,
 ): PathWithWorlds {
   const steps = transitions.map((one) => toStep(model, toTakenStep(one)));
-  return follow(model, beginning, steps);
+  return follow(model, beginning, steps, standsIn);
 }
 
 /**

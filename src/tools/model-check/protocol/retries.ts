@@ -55,20 +55,27 @@ function replaceFirst(
   const { src, dest, body } = run.transitions[index]!.cause as InternedMessage;
   const isRetry = (one: InternedMessage) =>
     one.src === src && one.dest === dest && one.body.type === body.type;
-  let runsLeft = MAX_TRIED.runs;
-  const tryRetry = (retry: InternedMessage, position: number, steps: Chain['steps']) => {
-    const before = retake(
+  const known = new Set(run.transitions.flatMap(({ reaction }) => reaction?.sent ?? []));
+  // What follows from a retry may have other fields, too, such as the id of its request.
+  const take = (transitions: readonly LocalTransition[]) =>
+    retake(
       model,
       run.beginning,
-      run.transitions.slice(0, index).toSpliced(position, 0, ...steps),
+      transitions,
+      ({ cause }, { event }) =>
+        cause.type === 'message' &&
+        !known.has(cause) &&
+        cause.src === event.src &&
+        cause.body.type === event.type,
     );
-    const arrivals = model.listPossible(before.worlds.at(-1)!, model.indexOf(dest));
+  let runsLeft = MAX_TRIED.runs;
+  const tryRetry = (retry: InternedMessage, position: number, steps: Chain['steps']) => {
+    const before = take(run.transitions.slice(0, index).toSpliced(position, 0, ...steps));
     runsLeft -= 1;
-    return arrivals
+    return model
+      .listPossible(before.worlds.at(-1)!, model.indexOf(dest))
       .filter(({ cause }) => cause === retry)
-      .map((one) =>
-        retake(model, run.beginning, [...before.transitions, one, ...run.transitions.slice(index + 1)]),
-      )
+      .map((arrival) => take([...before.transitions, arrival, ...run.transitions.slice(index + 1)]))
       .find((other) => countDuplicates(model, other) < duplicates.length && fails(other));
   };
   for (const { position, steps } of listChains(model, run, index)) {

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { assign } from 'xstate';
-import { always, eventually, send } from '../../../../src/core/maelstrom/protocol/index.ts';
+import { always, eventually, reply, rpc, send } from '../../../../src/core/maelstrom/protocol/index.ts';
 import { check } from '../../../../src/tools/model-check/check.ts';
 import { define, type Options, startingWith } from './define.ts';
 
@@ -124,16 +124,32 @@ describe('a duplicate', () => {
   ])('is not blamed if %s', (_, states) => {
     const { text } = checkSender(states);
     expect(text).not.toContain('duplicating: false');
-    expect(text).toContain('also fail without a duplicate');
+    expect(text).toContain('a retry has the same effect');
     expect(checkSender(states, { network: { duplicating: false } }, { timeouts: 3 }).verdict).toBe(
       'violated',
     );
   });
 
+  it('is not blamed if a repeated call has another id, and the failure needs its reply', () => {
+    const calling = {
+      invoke: {
+        src: rpc,
+        input: { dest: 'n2', body: { type: 'take' } },
+        onDone: { actions: assign(({ event }) => ({ ticket: event.output.count })) },
+      },
+      after: { 100: { target: 'calling', reenter: true } },
+    };
+    const take = { actions: [count, reply(({ context }) => ({ type: 'take_ok', count: context.count }))] };
+    const config = { context: { count: 0, ticket: 0 }, ...startingWith({ calling }), on: { take } };
+    const properties = [always('it is the first', (nodes) => Object(nodes).n1.context.ticket <= 1)];
+    const { text } = check(define(config, { failures: 'none', properties }), { nodes: 2, timeouts: 0 });
+    expect(text.replaceAll(/\s+/g, ' ')).toContain('a retry has the same effect');
+  });
+
   it('is not blamed for a missed goal that a retry misses, too', () => {
     const once = { sending: { entry: value, after: { 100: { actions: value } } } };
     const properties = [eventually('it counts one', (nodes) => of(nodes).count <= 1)];
-    expect(checkSender(once, { properties }).text).toContain('also fail without a duplicate');
+    expect(checkSender(once, { properties }).text).toContain('a retry has the same effect');
   });
 
   it('is blamed if a repeated message does no harm', () => {
