@@ -2,7 +2,7 @@ import { expect, it } from 'vitest';
 import { Schedule, simulatedTimers } from '../../src/tools/simulator/schedule.ts';
 
 /**
- * Found by comparing traces of paused nodes with those of an earlier version. A node postponed a timer and
+ * A node postponed a timer and
  * was then paused. Two timers expired during the pause. Afterwards the postponed timer fired first, although
  * it had expired last. Timers of real machines never do that.
  *

@@ -2,7 +2,7 @@ import { expect, it } from 'vitest';
 import { RequestsDriver, submission } from '../support/requests.ts';
 
 /**
- * Found by the simulator (seed 58 of an earlier version). A node forwarded a write to the leader, which
+ * Found by the simulator. A node forwarded a write to the leader, which
  * appended it. The reply was late, so the node forwarded the write again. The second copy reached the same
  * leader after it had stepped down, and was refused. The node took the refusal as proof that no log of that
  * term had the write. It returned error 11, which says that the write did not happen. A second later, another

@@ -3,8 +3,8 @@ import { type Fields, isFields } from './values.ts';
 
 /**
  * A message between nodes is validated with one check for each of its fields. The checks are written by hand for speed: an
- * `append.request` has dozens of entries, and arrives thousands of times a second. 64 entries take 3 µs this way, and 35 µs
- * with a schema; `JSON.parse` takes 31 µs.
+ * `append.request` has dozens of entries, and arrives thousands of times a second. A schema would cost as much again
+ * as parsing the JSON.
  */
 
 type Check<Context> = (value: unknown, context: Context) => boolean;
