@@ -6,7 +6,7 @@ import { inWords } from '../../core/util/usage.ts';
 
 /**
  * With a `gap`, a message arrives while an earlier one on its link never does. That one is either lost or overtaken.
- * A `retry` is a duplicate whose effect the protocol also causes itself, so that no assumption rules it out.
+ * A `retry` is a duplicate whose effect the protocol also causes itself, on a network without duplicates.
  */
 export type NetworkFault = 'loss' | 'duplicate' | 'retry' | 'reordering' | 'gap';
 
@@ -30,7 +30,8 @@ const NETWORK_FAULTS = {
 } as const;
 
 const RETRY_NOTES = {
-  found: 'These steps have a duplicate, but a retry has the same effect, so no assumption rules that out.',
+  found:
+    'These steps have a duplicate, but a retry has the same effect, so ruling out duplicates would not help.',
   notSought: ' That does not rule out a retry with the same effect, which "actorum check" looks for.',
 };
 
