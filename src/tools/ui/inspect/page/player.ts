@@ -40,9 +40,10 @@ export class Player {
   #tickedMs = 0;
   /** The latest version of the recording that was handled, and when. */
   #handled = { version: 0, atMs: 0 };
-  /** The current run, and whether the viewer has already selected a moment. */
+  /** The current run. */
   #header: Recording['header'] = null;
-  #isPlaced = false;
+  /** Where the position stays while the records of a recorded run arrive; null once the viewer has selected a moment. */
+  #anchor: 'opening' | 'end' | null = 'opening';
   #wasPlayed = false;
 
   /**
@@ -75,7 +76,7 @@ export class Player {
 
   /** Starts playing. At the end of a run, it starts from the beginning. */
   play(): void {
-    this.#isPlaced = true;
+    this.#beginMove();
     if (this.moment >= this.#recording.end) {
       if (this.#recording.isLive) return this.follow();
       this.#goTo(this.#recording.startMs);
@@ -86,17 +87,19 @@ export class Player {
   }
 
   pause(): void {
-    this.#isPlaced = true;
+    this.#beginMove();
     this.mode = 'paused';
     this.version += 1;
   }
 
   toggle(): void {
+    this.#beginMove();
     if (this.mode === 'paused') this.play();
     else this.pause();
   }
 
   setSpeed(speed: number): void {
+    this.#beginMove();
     this.speed = speed;
     if (this.mode === 'live') this.mode = 'playing';
     this.version += 1;
@@ -104,7 +107,7 @@ export class Player {
 
   /** Goes to a time. A playing run continues from there. */
   seek(ms: number): void {
-    this.#isPlaced = true;
+    this.#beginMove();
     if (this.mode === 'live') this.mode = 'paused';
     const { startMs, endMs } = this.#recording;
     this.#goTo(Math.min(Math.max(ms, startMs), endMs));
@@ -112,7 +115,7 @@ export class Player {
 
   /** Goes to one record, and pauses. */
   show(moment: number): void {
-    this.#isPlaced = true;
+    this.#beginMove();
     this.mode = 'paused';
     this.moment = Math.min(Math.max(moment, this.#recording.before), this.#recording.end);
     this.ms = this.#recording.timeAt(this.moment);
@@ -123,10 +126,12 @@ export class Player {
   follow(): void {
     this.show(this.#recording.end);
     if (this.#recording.isLive) this.mode = 'live';
+    else this.#anchor = 'end';
   }
 
   /** Goes to the next or previous fault or election. */
   jump(direction: -1 | 1): void {
+    this.#beginMove();
     const times = this.#recording.picture.news.map(({ t }) => t);
     const next = direction === 1 ? times.find((t) => t > this.ms) : times.findLast((t) => t < this.ms);
     this.seek(next ?? direction * Number.POSITIVE_INFINITY);
@@ -155,6 +160,12 @@ export class Player {
     else if (this.#recording.ended) this.mode = 'paused';
   }
 
+  /** The page shows a new run before the next `tick`, which would otherwise open it and undo the move. */
+  #beginMove(): void {
+    if (this.#header !== this.#recording.header) this.#update();
+    this.#anchor = null;
+  }
+
   #goTo(ms: number): void {
     this.ms = ms;
     this.moment = this.#recording.momentAt(ms);
@@ -167,15 +178,14 @@ export class Player {
     this.version += 1;
     if (this.#header !== recording.header) {
       this.#header = recording.header;
-      this.#isPlaced = false;
+      this.#anchor = 'opening';
       this.#wasPlayed = recording.isLive;
       this.mode = recording.isLive ? 'live' : 'paused';
       this.speed = 1;
     }
-    if (this.mode === 'live' && recording.ended) this.follow();
+    if (this.#anchor === 'end' || (this.mode === 'live' && recording.ended)) this.follow();
     if (this.moment < recording.before) this.#goTo(this.#recording.startMs);
-    if (this.#isPlaced) return;
-    if (recording.isLive) return;
+    if (this.#anchor !== 'opening' || recording.isLive) return;
     this.speed = nearest(Math.max(1, this.#recording.endMs - this.#recording.startMs) / WHOLE_RUN_MS);
     if (recording.header?.ran === 'check') this.speed = CHECK_STEP_MS / 1000;
     if (recording.isManual) return this.#goTo(recording.endMs);

@@ -63,6 +63,42 @@ describe('a recorded run', () => {
     expect(player.ms).toBe(1234);
   });
 
+  it('keeps a move that comes before its first frame', () => {
+    const moves = {
+      seek: (player: Player) => player.seek(1234),
+      show: (player: Player) => player.show(77),
+      follow: (player: Player) => player.follow(),
+      jump: (player: Player) => player.jump(1),
+      toggle: (player: Player) => player.toggle(),
+      setSpeed: (player: Player) => player.setSpeed(5),
+    };
+    for (const [name, move] of Object.entries(moves)) {
+      const [early, late] = [0, 6].map((frames) => {
+        const { recording, player, pass } = open(false);
+        pass(6);
+        recording.begin({ ...HEADER });
+        for (const record of RECORDS) recording.append(record);
+        recording.finish();
+        pass(frames);
+        move(player);
+        pass(6);
+        return [player.mode, player.speed, player.moment];
+      });
+      expect(early, name).toEqual(late);
+    }
+  });
+
+  it('stays at its end while the rest of the file is read, until the next move', () => {
+    const { player, add } = open(false);
+    add(RECORDS.slice(0, 500));
+    player.follow();
+    add(RECORDS.slice(500, 1000));
+    expect([player.mode, player.moment]).toEqual(['paused', 1000]);
+    player.show(700);
+    add(RECORDS.slice(1000));
+    expect(player.moment).toBe(700);
+  });
+
   it('plays in half a minute to a minute and a half, however long it is', () => {
     for (const factor of [0.3, 1, 20]) {
       const { recording, player, add } = open(false);
