@@ -36,6 +36,32 @@ export function startBrowser(executablePath: string): Promise<Browser> {
   return chromium.launch({ executablePath, args });
 }
 
+/** The second click of a double click, at the place of the first. Between them, a test can wait for the page. */
+export async function clickAgain(page: Page): Promise<void> {
+  await page.mouse.down({ clickCount: 2 });
+  await page.mouse.up({ clickCount: 2 });
+}
+
+/**
+ * Holds back the page's requests, as a slow network does.
+ * @param pattern selects them by their method and URL, as in `GET http://…`
+ * @returns a function that lets them pass
+ */
+export async function holdRequests(page: Page, pattern: RegExp): Promise<() => Promise<void>> {
+  let release = () => {};
+  const released = new Promise<void>((resolve) => {
+    release = resolve;
+  });
+  await page.route('**', async (route) => {
+    if (pattern.test(`${route.request().method()} ${route.request().url()}`)) await released;
+    await route.continue();
+  });
+  return () => {
+    release();
+    return page.unrouteAll({ behavior: 'wait' });
+  };
+}
+
 /** Records all requests and errors of a page. */
 export function watch(page: Page): { readonly requests: string[]; readonly errors: string[] } {
   const seen = { requests: [] as string[], errors: [] as string[] };

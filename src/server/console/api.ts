@@ -1,13 +1,13 @@
 import { useEffect, useRef, useState } from 'preact/hooks';
 import { BehaviorSubject, EMPTY, fromEvent, merge, repeat, Subject, startWith, switchMap } from 'rxjs';
-import { parseJson } from '../../../machines/parse-json.ts';
+import type { Json } from '../../../machines/json.ts';
+import { fromJson, parseJson } from '../../../machines/parse-json.ts';
 import { RICH_JSON } from '../../client/wire/rich-json.ts';
 import { abortable, aborts } from '../../core/util/abort.ts';
 import { messageOf } from '../../core/util/format.ts';
 import { silences } from '../../tools/ui/inspect/page/silence.ts';
 import { setClock } from './clock.ts';
 import { encoded } from './places.ts';
-import type { Register } from './responses.ts';
 
 /** Requests to the node that has served this page. */
 
@@ -104,7 +104,17 @@ export function change<T>(method: string, path: string, body?: string, ifIndex?:
   return request<T>(path, { method, headers, ...content }).finally(() => changes.next());
 }
 
-export type ChangedKey = Pick<Register, 'context'> & {
+/** What the user has seen of a key. A change replaces only this. */
+export type SeenKey = {
+  readonly chart: string;
+  readonly versions: readonly { readonly value: Json; readonly index?: number | undefined }[];
+  readonly context?: string | undefined;
+  readonly lease?: string | undefined;
+};
+
+export type ChangedKey = {
+  /** The key as the change has left it, without the siblings that the user has not seen. */
+  readonly result: SeenKey;
   /** The conflict store has kept the change, but no majority has confirmed it. */
   readonly underReplicated: boolean;
 };
@@ -116,19 +126,22 @@ export type ChangedKey = Pick<Register, 'context'> & {
 export function changeKey(
   method: 'PUT' | 'DELETE',
   key: string,
-  seen: Register,
+  seen: SeenKey,
   body?: string,
 ): Promise<ChangedKey> {
   const [version] = seen.versions;
   const headers: Record<string, string> = {};
   if (seen.context !== undefined) headers['actorum-context'] = seen.context;
-  else if (version !== undefined && 'index' in version) headers['if-match'] = `"${version.index}"`;
+  else if (version?.index !== undefined) headers['if-match'] = `"${version.index}"`;
   else if (seen.chart === 'linear-register') headers['if-none-match'] = '*';
   const content = body === undefined ? {} : { body };
-  const query = method === 'PUT' && seen.lease !== undefined ? `?lease=${seen.lease}` : '';
-  const path = `kv/${encoded(key)}${query}`;
-  return requestWithStatus<Pick<Register, 'context'>>(path, { method, headers, ...content })
-    .then((response) => ({ ...response.body, underReplicated: response.status === 202 }))
+  const lease = method === 'PUT' ? seen.lease : undefined;
+  const path = `kv/${encoded(key)}${lease === undefined ? '' : `?lease=${lease}`}`;
+  return requestWithStatus<{ context?: string; index?: number }>(path, { method, headers, ...content })
+    .then(({ status, body: { context, index } }) => {
+      const versions = body === undefined ? [] : [{ value: fromJson(body) as Json, index }];
+      return { result: { chart: seen.chart, versions, context, lease }, underReplicated: status === 202 };
+    })
     .finally(() => changes.next());
 }
 

@@ -75,13 +75,15 @@ type SendProps = {
 
 export function Send({ path, accepts, steps }: SendProps) {
   // The form begins empty, so that one click cannot send an event that the user has not chosen.
-  const [text, setText] = useState('');
+  const [draft, setDraft] = useState({ text: '' });
+  const setText = (text: string) => setDraft({ text });
   // The latest event of a type shows which fields it needs.
   const example = (type: string) =>
     JSON.stringify(steps.findLast(({ event }) => event.type === type)?.event ?? { type });
   const send = async (typed: string) => {
     await change('POST', path, toBody(typed));
-    setText((current) => (current === typed ? '' : current));
+    // Meanwhile, the user may have chosen the next event, even an equal one.
+    setDraft((current) => (current === draft ? { text: '' } : current));
     const { type, event } = fromJson(typed) as { type?: string; event?: { type: string } };
     return `Sent ${type ?? event?.type} at ${localTimeText(nowMs())}.`;
   };
@@ -90,7 +92,7 @@ export function Send({ path, accepts, steps }: SendProps) {
       <JsonForm
         label="event"
         verb="Send"
-        text={text}
+        text={draft.text}
         placeholder='Choose an event, or write {"type": …}'
         setText={setText}
         submit={send}

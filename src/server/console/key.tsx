@@ -1,9 +1,9 @@
-import { useState } from 'preact/hooks';
+import { type Dispatch, type StateUpdater, useLayoutEffect, useState } from 'preact/hooks';
 import { counted, formatNumber, truncated } from '../../core/util/format.ts';
 import { Drawing, Zoom } from '../../tools/ui/inspect/page/chart.tsx';
 import { drawingOf } from '../../tools/ui/inspect/page/charts.ts';
 import { tint } from '../../tools/ui/inspect/page/labels.ts';
-import { changeKey, useAction, useResponse } from './api.ts';
+import { changeKey, type SeenKey, useAction, useResponse } from './api.ts';
 import { localTimeText, nowMs, spanText } from './clock.ts';
 import { JsonForm } from './forms.tsx';
 import { KeyLink } from './keys.tsx';
@@ -23,7 +23,12 @@ type Lease = {
   readonly next: string | null;
 };
 /** The text in the form, and the key as the user has last seen or changed it. A later write must not be overwritten. */
-type Draft = { readonly text: string; readonly seen: Register };
+type Draft = {
+  readonly text: string;
+  readonly seen: SeenKey;
+  /** The text has been written. It stays until the page has read the key again. */
+  readonly isWritten?: boolean;
+};
 type Version = Register['versions'][number];
 
 /** One key: the chart of its register, its versions, its lease, and the ways to change it. */
@@ -32,20 +37,20 @@ export function KeyScreen({ name }: { readonly name: string }) {
   const action = useAction();
   const [draft, setDraft] = useState<Draft | null>(null);
   const [warning, setWarning] = useState<string>();
-  const change: typeof changeKey = async (...args) => {
-    const changed = await changeKey(...args);
-    setWarning(changed.underReplicated ? UNDER_REPLICATED : undefined);
-    return changed;
+  useLayoutEffect(() => setDraft((before) => (before?.isWritten ? null : before)), [register]);
+  const change = async (seen: SeenKey, body?: string): Promise<SeenKey> => {
+    const { result, underReplicated } = await changeKey(
+      body === undefined ? 'DELETE' : 'PUT',
+      name,
+      seen,
+      body,
+    );
+    setWarning(underReplicated ? UNDER_REPLICATED : undefined);
+    return result;
   };
   /** Keeps one version, or none. The draft then replaces the result. */
   const reduceTo = async (seen: Register, kept?: Version) => {
-    const { context } = await change(kept ? 'PUT' : 'DELETE', name, seen, kept && JSON.stringify(kept.value));
-    const result = {
-      chart: seen.chart,
-      state: seen.state,
-      versions: kept ? [kept] : [],
-      ...(context !== undefined && { context }),
-    };
+    const result = await change(seen, kept && JSON.stringify(kept.value));
     setDraft((before) => before && { ...before, seen: result });
   };
   const remove = (seen: Register) => {
@@ -90,7 +95,7 @@ export function KeyScreen({ name }: { readonly name: string }) {
             ) : (
               <>
                 {register.lease ? <LeaseDetails name={name} id={register.lease} /> : null}
-                <Editor {...{ name, register, draft, setDraft, change }} />
+                <Editor {...{ register, draft, setDraft, change }} />
               </>
             )}
           </div>
@@ -186,14 +191,13 @@ function describeWrite(version: Version): string[] {
 }
 
 type EditorProps = {
-  readonly name: string;
   readonly register: Register;
   readonly draft: Draft | null;
-  readonly setDraft: (draft: Draft | null) => void;
-  readonly change: typeof changeKey;
+  readonly setDraft: Dispatch<StateUpdater<Draft | null>>;
+  readonly change: (seen: SeenKey, body: string) => Promise<SeenKey>;
 };
 
-function Editor({ name, register, draft, setDraft, change }: EditorProps) {
+function Editor({ register, draft, setDraft, change }: EditorProps) {
   const seen = draft?.seen ?? register;
   const values = seen.versions.map(({ value }) => value);
   const isConflict = values.length > 1;
@@ -202,16 +206,21 @@ function Editor({ name, register, draft, setDraft, change }: EditorProps) {
     if (isConflict && draft === null)
       throw new Error('These are all the siblings. Merge them into a single value that replaces them.');
     try {
-      await change('PUT', name, seen, typed);
+      const result = await change(seen, typed);
+      // What the user has typed meanwhile is the draft of the next write.
+      setDraft((current) =>
+        current === draft || current === null
+          ? { text: typed, seen: result, isWritten: true }
+          : { ...current, seen: result },
+      );
     } catch (error) {
       if ((error as { readonly status?: number }).status !== 412) throw error;
       throw new Error('Another client has changed this key. Press Discard to start from its new value.');
     }
-    setDraft(null);
     return `Written at ${localTimeText(nowMs())}.`;
   };
   const discard = (
-    <button type="button" hidden={draft === null} onClick={() => setDraft(null)}>
+    <button type="button" hidden={draft === null || draft.isWritten} onClick={() => setDraft(null)}>
       Discard
     </button>
   );

@@ -2,7 +2,7 @@ import type { Page } from 'playwright-core';
 import { beforeAll, describe, expect, it } from 'vitest';
 import { connect } from '../../../src/client/index.ts';
 import type { NodeOptions } from '../../../src/server/index.ts';
-import { findBrowser, startBrowser } from '../../support/browser.ts';
+import { findBrowser, holdRequests, startBrowser } from '../../support/browser.ts';
 import { freePorts } from '../../support/ports.ts';
 import { ignoreStalls } from '../../support/stalls.ts';
 import { startConflictNode } from '../conflict-nodes.ts';
@@ -115,6 +115,38 @@ describe.skipIf(executable === null)('the keys of the console', () => {
       await shows('.problem', refusal);
     }
     expect((await cluster.get(KEY)).value).toBe('tea');
+  });
+
+  it.each([
+    ['Raft', { workload: undefined, mode: undefined }],
+    ['vv', { mode: 'vv' }],
+    ['lww', { mode: 'lww' }],
+  ] as const)('keeps what is typed during and right after a write, on %s', async (_, options) => {
+    const cluster = await openKey(options, 'milk');
+    const form = page.getByLabel('value');
+    const write = async (value: number) => {
+      await press('Write');
+      await expect.poll(async () => (await cluster.get(KEY)).value, PATIENT).toBe(value);
+    };
+    await form.fill('1');
+    let release = await holdRequests(page, /^PUT/);
+    await press('Write');
+    await form.fill('12');
+    await release();
+    await shows('[role=status]', 'Written');
+    expect(await form.inputValue()).toBe('12');
+
+    // The page cannot read the key again before the next edit.
+    release = await holdRequests(page, /^GET/);
+    await write(12);
+    await shows('[role=status]', 'Written');
+    expect(await form.inputValue()).toBe('12');
+    await form.fill('123');
+    await release();
+    await write(123);
+    // Without a draft, the form follows the key again.
+    await cluster.put(KEY, 'rice');
+    await expect.poll(() => form.inputValue(), PATIENT).toContain('rice');
   });
 
   it("shows a key's lease, and a write keeps it", async () => {

@@ -8,7 +8,7 @@ import type { Page } from 'playwright-core';
 import { beforeAll, describe, expect, it } from 'vitest';
 import { assign, createMachine, fromPromise, setup } from 'xstate';
 import { type EmbeddedNode, startNode } from '../../../src/server/index.ts';
-import { findBrowser, startBrowser, watch } from '../../support/browser.ts';
+import { clickAgain, findBrowser, holdRequests, startBrowser, watch } from '../../support/browser.ts';
 import { ignoreStalls } from '../../support/stalls.ts';
 import { STEP_TIMEOUT_MS } from '../in-process.ts';
 import { ownNodes } from '../own-nodes.ts';
@@ -224,8 +224,7 @@ describe.skipIf(executable === null)('the console', () => {
     const clickSlowlyTwice = async (name: string, ended: () => Promise<unknown>) => {
       await press(name);
       await ended();
-      await page.mouse.down({ clickCount: 2 });
-      await page.mouse.up({ clickCount: 2 });
+      await clickAgain(page);
     };
     await page.goto(`${home}/#/actors/parcel/p-13`);
     await shows('h1', 'p-13');
@@ -244,6 +243,18 @@ describe.skipIf(executable === null)('the console', () => {
       expect.any(String),
     ]);
     expect((await node.resume('parcel', 'p-13')).context.notes).toEqual(['1e999 " 2']);
+  });
+
+  it('keeps an event that the user chooses while the same one is being sent', async () => {
+    await page.goto(`${home}/#/actors/parcel/p-16`);
+    await shows('h1', 'p-16');
+    await press('NOTE');
+    const release = await holdRequests(page, /^POST/);
+    await press('Send');
+    await press('NOTE');
+    await release();
+    await shows('.form [role=status]', 'Sent NOTE');
+    expect(await page.getByLabel('event').inputValue()).toBe('{"type":"NOTE"}');
   });
 
   it('shows the white space of an id, and explains a name that no URL can hold', async () => {
