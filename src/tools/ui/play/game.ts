@@ -128,7 +128,14 @@ export class Game {
 
   /** Makes moves now, and plays the future that follows from them. @param moves as `PlaySession.play` takes them */
   play(...moves: readonly string[]): void {
-    if (moves.length === 0 || this.#defer(() => this.play(...moves)) || !this.takesMoves) return;
+    if (moves.length > 0) this.playChosen(() => moves);
+  }
+
+  /** Like `play`, for moves that depend on the state. During a seek, they are chosen when the session has arrived. */
+  playChosen(choose: () => readonly string[]): void {
+    if (this.#defer(() => this.playChosen(choose)) || !this.takesMoves) return;
+    const moves = choose();
+    if (moves.length === 0) return;
     this.#show(this.session.play(moves, this.#unfinishedSeconds));
     const waitsFor = this.#question?.waitsFor ?? '';
     if (this.speed !== 0) this.isPlaying ||= moves.some((move) => move.startsWith(waitsFor));

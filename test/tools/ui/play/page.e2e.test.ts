@@ -11,7 +11,7 @@ import { readLink } from '../../../../src/tools/ui/play/link.ts';
 import { PlaySession } from '../../../../src/tools/ui/play/session.ts';
 import { STORIES, storyNamed } from '../../../../src/tools/ui/play/stories/index.ts';
 import { clipsOf } from '../../../../src/tools/ui/play/stories/story.ts';
-import { findBrowser, startBrowser, watch } from '../../../support/browser.ts';
+import { clickAgain, findBrowser, startBrowser, watch } from '../../../support/browser.ts';
 import { SOAK, soakOnly } from '../../../support/more.ts';
 import { PLANTED } from './planted.ts';
 
@@ -209,6 +209,36 @@ describe.skipIf(executable === null)('the page, in a browser', () => {
     await says('.now', /^59\.[89]\d\d s$/);
   });
 
+  it('kills the leader of the moment to which it rewinds', async () => {
+    await open('#moves=15000:kill:n1&t=17000');
+    await says('.headline', /^n[2-5] leads/);
+    await page.evaluate(`
+      const strip = document.querySelector('.strip input');
+      strip.value = 14000;
+      strip.dispatchEvent(new Event('input'));
+      [...document.querySelectorAll('button')].find((one) => one.textContent === 'Kill the leader').click();`);
+    await expect.poll(() => page.url(), SOON).toContain('14000:kill:');
+    expect(page.url()).toContain('14000:kill:n1');
+  });
+
+  it('takes a double click as one move, and has its keys after the pointer has used a control', async () => {
+    await open('#t=1500');
+    await page.getByLabel('speed').click();
+    await page.getByLabel('speed').selectOption('0');
+    await page.locator('[data-member=n2] .name').dblclick();
+    await button('Kill').click();
+    await button('Restart').waitFor();
+    await clickAgain(page);
+    await button('Clock +5 s').dblclick();
+    await expect.poll(() => page.url(), SOON).toContain('1500:clock:n2:10000');
+    expect(page.url()).toContain('1500:kill:n2,1500:clock:n2:5000');
+
+    await page.getByLabel('time').click({ position: { x: 30, y: 5 } });
+    await says('.now', /^0\.[01]\d\d s$/);
+    await page.keyboard.press('Shift+ArrowLeft');
+    await says('.now', '0.000 s');
+  });
+
   it('checks the whole session after a rewind, returns to free play, and pauses on Space after a click', async () => {
     await open('#moves=700:write:n1,1500:kill:n2&t=1000');
     await button('Did I break it?').click();
@@ -220,8 +250,8 @@ describe.skipIf(executable === null)('the page, in a browser', () => {
     await page.waitForSelector('[data-do="pause"]');
     await page.keyboard.press('Space');
     await page.waitForSelector('[data-do="play"]');
-    expect(page.url()).toMatch(/time-limit=300&.*1550:start:n2&/);
-    expect(await page.locator('.verdict').count()).toBe(0);
+    await expect.poll(() => page.url(), SOON).toMatch(/time-limit=300&.*1550:start:n2&/);
+    await page.waitForSelector('.verdict', { state: 'detached' });
   });
 
   /** Opens the question of a story. */

@@ -30,6 +30,7 @@ export function Events({ recording, player, view, setView }: Props) {
           placeholder="filter: n2 vote …"
           value={filter.text}
           onInput={(event) => set({ text: event.currentTarget.value })}
+          onKeyDown={({ key, currentTarget }) => key === 'Enter' && currentTarget.blur()}
         />
         {(choices as [keyof typeof CHOICES, string][]).map(([name, label]) => (
           <label key={name}>

@@ -36,10 +36,7 @@ export function Transport({ isPaused, news, toggle, step, jump }: TransportProps
     ArrowLeft: (isShifted) => (isShifted ? jump : step)(-1),
     ArrowRight: (isShifted) => (isShifted ? jump : step)(1),
   });
-  useLayoutEffect(() => {
-    addEventListener('click', releaseFocus, true);
-    return () => removeEventListener('click', releaseFocus, true);
-  }, []);
+  useLayoutEffect(releasePointedControls, []);
   const button = (name: keyof typeof ICONS, title: string, act: () => void) => (
     <button type="button" title={title} aria-label={title} onClick={act}>
       <Icon name={name} />
@@ -59,10 +56,30 @@ export function Transport({ isPaused, news, toggle, step, jump }: TransportProps
   );
 }
 
-/** Space presses the button that has the focus. So only a button that was reached by keyboard keeps it. */
-function releaseFocus({ detail: clicks }: MouseEvent): void {
-  const focused = document.activeElement as HTMLElement | null;
-  if (clicks > 0 && focused?.matches('button, summary, [role=button]')) focused.blur();
+/** The inputs that take no text. */
+const TEXTLESS = '[type=checkbox], [type=file], [type=range]';
+
+/**
+ * A control with the focus takes keys from the page, so one that the pointer has used loses it.
+ * @returns a function that ends this
+ */
+function releasePointedControls(): () => void {
+  const controller = new AbortController();
+  const listen = (type: string, act: () => void) =>
+    addEventListener(type, act, { capture: true, signal: controller.signal });
+  let isPointed = false;
+  const release = (controls: string) => () => {
+    const focused = document.activeElement as HTMLElement | null;
+    if (isPointed && focused?.matches(`${controls}, ${TEXTLESS}`)) focused.blur();
+  };
+  for (const type of ['pointerdown', 'keydown'])
+    listen(type, () => {
+      isPointed = type === 'pointerdown';
+    });
+  listen('click', release('button, summary, [role=button]'));
+  // A click only opens a menu.
+  listen('change', release('select'));
+  return () => controller.abort();
 }
 
 /** Handles these keys wherever the focus is, except in fields and dialogs. */
@@ -72,7 +89,7 @@ export function useKeys(acts: { readonly [key: string]: (isShifted: boolean) => 
       const { target, key, shiftKey, ctrlKey, metaKey, altKey } = event;
       if (ctrlKey || metaKey || altKey || !Object.hasOwn(acts, key)) return;
       // Space presses the button that has the focus.
-      const own = `select, textarea, dialog, ${key === ' ' ? 'input:not([type=range]), button' : 'input'}`;
+      const own = `select, textarea, dialog, ${key === ' ' ? 'input:not([type=range]), button' : `input:not(${TEXTLESS})`}`;
       if (target instanceof Element && target.closest(own) !== null) return;
       acts[key]?.(shiftKey);
       event.preventDefault();

@@ -77,8 +77,10 @@ export function asButton(label: string, press: () => void) {
     event.stopPropagation();
     press();
   };
+  // The second click of a double click would undo the first.
+  const onClick = ({ detail: clicks }: MouseEvent) => clicks > 1 || press();
   // Attributes of SVG are case-sensitive.
-  return { role: 'button', tabindex: 0, 'aria-label': label, onClick: press, onKeyDown } as const;
+  return { role: 'button', tabindex: 0, 'aria-label': label, onClick, onKeyDown } as const;
 }
 
 type LinkProps = { readonly ring: Ring; readonly world: TraceWorld; readonly a: string; readonly b: string };

@@ -1,3 +1,4 @@
+import { useRef } from 'preact/hooks';
 import { hasLog } from '../../../../../machines/workloads.ts';
 import type { SimulatedHost } from '../../../simulator/host.ts';
 import { cutsBetween, type PlaySession } from '../session.ts';
@@ -12,16 +13,22 @@ const WRITER_MS = 500;
 
 /** What the player can do to the selected node or message, or else to the whole cluster. */
 export function Actions(props: Props) {
-  const { game, view, setView } = props;
+  const { game, setView } = props;
   const { session } = game;
   const host = chosenHost(props);
-  const transit = session.transits.find(({ number }) => number === view.chosen);
+  const transit = chosenTransit(props);
   const nameOf = (address: string) => (address.startsWith('c') ? 'the client' : address);
   const title = transit
     ? `“${transit.text || transit.body.type}” from ${nameOf(transit.src)} to ${nameOf(transit.dest)}`
     : host?.name;
-  const others = host ? actionsAt(host, session) : actionsOn(session);
-  const actions: Action[] = transit ? [['Drop this message', [`lose:${transit.number}`], 'harm']] : others;
+  const pressed = useRef('');
+  const press = ([label, moves]: Action, clicks: number) => {
+    // The first click of a double click may have put another button here.
+    if (moves.length === 0 || (clicks > 1 && label !== pressed.current)) return;
+    pressed.current = label;
+    // The button was drawn for an earlier moment, in which another node may have led.
+    game.playChosen(() => listActions(props).find(([other]) => other === label)?.[1] ?? []);
+  };
   if (!game.takesMoves) {
     const state = session.run.isOver ? 'The run is over.' : 'The cluster recovers.';
     return <p class="actions quiet">{state} Go back in time to change something.</p>;
@@ -38,13 +45,13 @@ export function Actions(props: Props) {
           ‹ {title}
         </button>
       )}
-      {actions.map(([label, moves, appearance], place) => (
+      {listActions(props).map(([label, moves, appearance], place) => (
         <button
           key={place}
           type="button"
           class={appearance}
           aria-disabled={moves.length === 0}
-          onClick={() => game.play(...moves)}
+          onClick={({ detail }) => press([label, moves], detail)}
         >
           {label}
         </button>
@@ -60,6 +67,16 @@ export function Actions(props: Props) {
       )}
     </section>
   );
+}
+
+function chosenTransit({ game, view }: Props) {
+  return game.session.transits.find(({ number }) => number === view.chosen);
+}
+
+function listActions(props: Props): Action[] {
+  const [transit, host] = [chosenTransit(props), chosenHost(props)];
+  if (transit) return [['Drop this message', [`lose:${transit.number}`], 'harm']];
+  return host ? actionsAt(host, props.game.session) : actionsOn(props.game.session);
 }
 
 function actionsAt(
