@@ -533,6 +533,50 @@ describe.skipIf(executable === null)('the page, in a browser', () => {
     expect(seen.requests.filter((request) => !/^(file:|data:)/.test(request))).toEqual([]);
     await page.close();
   });
+
+  it('has its keys after each control, and opens a file anew each time', async () => {
+    const { trace, url } = recorded();
+    const page = await browser.newPage({ viewport: { width: 1440, height: 900 } });
+    await page.goto(`${url}#t=0.1`);
+    await expect.poll(() => shownMs(page), SOON).toBe(100);
+    await page.goto(`${url}#t=0.2`);
+    await expect.poll(() => shownMs(page), SOON).toBe(200);
+
+    const lines = readFileSync(trace, 'utf8').split('\n');
+    const file = join(folder, 'rerun.jsonl');
+    const openFirst = async (count: number) => {
+      writeFileSync(file, lines.slice(0, count).join('\n'));
+      const [chooser] = await Promise.all([page.waitForEvent('filechooser'), page.click('.open')]);
+      await chooser.setFiles(file);
+      const endMs = () => page.getByRole('slider').getAttribute('aria-valuemax');
+      await expect.poll(endMs, SOON).toBe(String(JSON.parse(lines[count - 1]!).t));
+    };
+    await openFirst(600);
+    await page.waitForSelector('.crown');
+    await showDetails(page);
+    const controls = {
+      'the file picker': () => openFirst(400),
+      'a menu': () =>
+        page
+          .getByLabel('speed')
+          .click()
+          .then(() => page.getByLabel('speed').selectOption('5')),
+      'a checkbox': () => page.getByLabel('heartbeats').click(),
+      'the filter': () => page.getByRole('searchbox').press('Enter'),
+    };
+    for (const [name, use] of Object.entries(controls)) {
+      await use();
+      for (const [key, mark] of [
+        ['End', 'output[data-moment="399"]'],
+        ['Home', 'output:not([data-moment="399"])'],
+      ] as const) {
+        await page.keyboard.press(key);
+        await expect.poll(() => page.locator(mark).count(), { ...SOON, message: name }).toBe(1);
+      }
+      expect(await page.evaluate('document.activeElement.tagName'), name).toBe('BODY');
+    }
+    await page.close();
+  });
 });
 
 describe('findBrowser', () => {

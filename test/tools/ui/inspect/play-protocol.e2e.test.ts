@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import type { Browser } from 'playwright-core';
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
-import { findBrowser, startBrowser, watch } from '../../../support/browser.ts';
+import { clickAgain, findBrowser, holdRequests, startBrowser, watch } from '../../../support/browser.ts';
 
 const SOURCE = readFileSync('examples/protocols/two-phase-commit.ts', 'utf8');
 const BUGGY = SOURCE.replace('Boolean(process.env.BUG)', 'true');
@@ -57,6 +57,9 @@ describe.skipIf(executable === null)('choosing the steps of two-phase commit', {
   it('reaches the bug by clicks, and replays the steps after each edit', async () => {
     const { page, errors, see, take, back } = await open('play commit.ts', 1440);
     await take('Send a request', 'n1 begin from c1');
+    await see('[aria-busy="false"] h2', 'Choose step 2');
+    // Another step is now under the pointer.
+    await clickAgain(page);
     await take('Deliver a message', 'n2 prepare from n1');
     await take('Drop a message', 'n3 never gets prepare from n1');
     await take('Deliver a message', 'n1 yes from n2');
@@ -77,6 +80,9 @@ describe.skipIf(executable === null)('choosing the steps of two-phase commit', {
     await back();
     await see('.choices button', 'n1 after 1 s');
     save(SOURCE);
+    await page.locator('[role="alert"]').first().waitFor({ state: 'detached' });
+    await see('[aria-busy="false"] h2', 'Choose step 4');
+    await page.keyboard.press('End');
     await see('h2', 'Choose step 7');
     await see('[data-status="holds"]', ATOMIC);
     await see('[data-node="n1"] [data-field="phase"]', 'collecting');
@@ -102,6 +108,14 @@ describe.skipIf(executable === null)('choosing the steps of two-phase commit', {
     await take('Crash or restart', 'n2 restarts');
     await see('h2', 'Choose step 7');
     await see('[data-status="holds"]', ATOMIC);
+
+    // A move that follows a choice wins, even if the choice is answered later.
+    const release = await holdRequests(page, /take=/);
+    await take('Crash or restart', 'n2 crashes');
+    await page.keyboard.press('Home');
+    await release();
+    await see('output', 'step 0 / step 7');
+    await see('[aria-busy="false"] h2', 'Choose step 1');
     expect(errors).toEqual([]);
     await page.close();
   });

@@ -7,7 +7,7 @@ type BarProps = { readonly recording: Recording; readonly open: (file: File) => 
 /** The command and the seed of the run, its verdict, and notes on missing records. */
 export function Bar({ recording, open }: BarProps) {
   const { header, isLive, before, missed, problems } = recording;
-  const status = !isLive ? 'ended' : recording.isSilent ? 'offline' : 'live';
+  const status = recording.ended ? 'ended' : recording.isSilent ? 'offline' : isLive ? 'live' : 'loading';
   const notes = [
     ...(before > 0 ? [`${formatNumber(before)} older records were dropped to limit memory use.`] : []),
     ...(missed > 0 ? [`This page could not keep up, and skipped ${formatNumber(missed)} records.`] : []),
@@ -29,7 +29,7 @@ export function Bar({ recording, open }: BarProps) {
               </span>
             )}
             <span class={`status ${status === 'live' ? 'on' : 'quiet'}`} data-status={status}>
-              {{ live: '● live', offline: '● offline', ended: 'recorded' }[status]}
+              {{ live: '● live', offline: '● offline', loading: 'loading …', ended: 'recorded' }[status]}
             </span>
           </>
         )}
@@ -40,7 +40,11 @@ export function Bar({ recording, open }: BarProps) {
           <input
             type="file"
             accept=".jsonl,.json,application/jsonl"
-            onChange={({ currentTarget }) => currentTarget.files?.[0] && open(currentTarget.files[0])}
+            onChange={({ currentTarget }) => {
+              if (currentTarget.files?.[0]) open(currentTarget.files[0]);
+              // Otherwise, choosing the same file after another run would be no change.
+              currentTarget.value = '';
+            }}
           />
         </label>
       </header>

@@ -57,6 +57,7 @@ export function NextStepPanel({ recording, player }: Props) {
   const take = async (step: EnabledStep) => {
     if (isBusy) return;
     setShown({ ...shown, query: '' });
+    player.expectStep();
     const next = await ask(`${query}&take=${enabled.indexOf(step)}`);
     // After a success, the server sends the new run.
     if (next.enabled.length === 0) setShown({ query: shown.query, ...next });
@@ -100,7 +101,8 @@ export function NextStepPanel({ recording, player }: Props) {
                   class="choice"
                   title={step.text}
                   aria-disabled={isBusy}
-                  onClick={() => take(step)}
+                  // The second click of a double click would take the step that has moved under the pointer.
+                  onClick={({ detail: clicks }) => clicks > 1 || take(step)}
                 >
                   <b>{step.node}</b> {labelOf(step, own)}
                 </button>

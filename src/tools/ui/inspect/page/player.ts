@@ -36,7 +36,7 @@ export class Player {
   /** Increases whenever the page must be rendered again. */
   version = 0;
   readonly #recording: Recording;
-  readonly #openAtMs: number | null;
+  #openAtMs: number | null;
   #tickedMs = 0;
   /** The latest version of the recording that was handled, and when. */
   #handled = { version: 0, atMs: 0 };
@@ -45,9 +45,11 @@ export class Player {
   /** Where the position stays while the records of a recorded run arrive; null once the viewer has selected a moment. */
   #anchor: 'opening' | 'end' | null = 'opening';
   #wasPlayed = false;
+  /** Whether the speed follows the length of the run. */
+  #isSpeedAutomatic = true;
 
   /**
-   * @param openAtMs the time at which a recorded run opens; null for its failure, its first election, or the
+   * @param openAtMs the time at which the first run opens; null for its failure, its first election, or the
    * start of all nodes
    */
   constructor(recording: Recording, openAtMs: number | null = null) {
@@ -101,6 +103,7 @@ export class Player {
   setSpeed(speed: number): void {
     this.#beginMove();
     this.speed = speed;
+    this.#isSpeedAutomatic = false;
     if (this.mode === 'live') this.mode = 'playing';
     this.version += 1;
   }
@@ -127,6 +130,11 @@ export class Player {
     this.show(this.#recording.end);
     if (this.#recording.isLive) this.mode = 'live';
     else this.#anchor = 'end';
+  }
+
+  /** Lets the next revision of a run open at its end, where the step that the viewer has chosen will be. */
+  expectStep(): void {
+    this.#anchor = 'opening';
   }
 
   /** Goes to the next or previous fault or election. */
@@ -175,21 +183,33 @@ export class Player {
   /** Handles new records, or another run. */
   #update(): void {
     const recording = this.#recording;
+    const { header, startMs, endMs, isManual } = recording;
     this.version += 1;
-    if (this.#header !== recording.header) {
-      this.#header = recording.header;
-      this.#anchor = 'opening';
-      this.#wasPlayed = recording.isLive;
-      this.mode = recording.isLive ? 'live' : 'paused';
-      this.speed = 1;
-    }
+    const isRevision = isManual && this.#header?.revision !== undefined;
+    if (this.#header !== header && !isRevision) this.#beginRun();
+    this.#header = header;
+    if (this.#isSpeedAutomatic)
+      this.speed =
+        header?.ran === 'check' ? CHECK_STEP_MS / 1000 : nearest(Math.max(1, endMs - startMs) / WHOLE_RUN_MS);
     if (this.#anchor === 'end' || (this.mode === 'live' && recording.ended)) this.follow();
-    if (this.moment < recording.before) this.#goTo(this.#recording.startMs);
-    if (this.#anchor !== 'opening' || recording.isLive) return;
-    this.speed = nearest(Math.max(1, this.#recording.endMs - this.#recording.startMs) / WHOLE_RUN_MS);
-    if (recording.header?.ran === 'check') this.speed = CHECK_STEP_MS / 1000;
-    if (recording.isManual) return this.#goTo(recording.endMs);
-    this.#goTo(this.#openAtMs ?? recording.world.verdict?.diagnosis?.t ?? openingMs(recording.picture));
+    else if (this.#anchor === 'opening' && !recording.isLive) this.#goTo(this.#openingMs());
+    else if (isRevision) this.#goTo(recording.ended ? Math.min(this.ms, endMs) : this.ms);
+    if (this.moment < recording.before) this.#goTo(startMs);
+  }
+
+  #beginRun(): void {
+    const { isLive } = this.#recording;
+    if (this.#header !== null) this.#openAtMs = null;
+    this.#anchor = 'opening';
+    this.#wasPlayed = isLive;
+    this.#isSpeedAutomatic = !isLive;
+    this.mode = isLive ? 'live' : 'paused';
+    this.speed = 1;
+  }
+
+  #openingMs(): number {
+    const { isManual, endMs, world, picture } = this.#recording;
+    return isManual ? endMs : (this.#openAtMs ?? world.verdict?.diagnosis?.t ?? firstSceneMs(picture));
   }
 }
 
@@ -197,7 +217,7 @@ export class Player {
  * The time of the first message between nodes after the first election. Without elections, after all nodes have
  * started. With a user's charts, the time of their first step.
  */
-function openingMs(picture: Picture): number {
+function firstSceneMs(picture: Picture): number {
   if (picture.firstUserChartMs !== null) return picture.firstUserChartMs;
   const startedMs = Math.max(0, ...[...picture.phases.values()].map(([first]) => first?.t ?? 0));
   const readyMs = picture.news.find(({ isElection }) => isElection)?.t ?? startedMs;

@@ -57,10 +57,13 @@ describe('a recorded run', () => {
     expect(player.ms).toBeGreaterThanOrEqual(500);
   });
 
-  it('opens at the time in its URL', () => {
-    const { player, add } = open(false, 1234);
+  it('opens at the time in its URL, which does not apply to the next run', () => {
+    const { recording, player, add } = open(false, 1234);
     add(RECORDS);
     expect(player.ms).toBe(1234);
+    recording.begin({ ...HEADER });
+    add(RECORDS);
+    expect(player.ms).toBeLessThan(1000);
   });
 
   it('keeps a move that comes before its first frame', () => {
@@ -97,6 +100,9 @@ describe('a recorded run', () => {
     player.show(700);
     add(RECORDS.slice(1000));
     expect(player.moment).toBe(700);
+    const untouched = open(false);
+    untouched.add(RECORDS);
+    expect(player.speed).toBe(untouched.player.speed);
   });
 
   it('plays in half a minute to a minute and a half, however long it is', () => {
