@@ -554,13 +554,14 @@ describe.skipIf(executable === null)('the page, in a browser', () => {
     await openFirst(600);
     await page.waitForSelector('.crown');
     await showDetails(page);
+    const useMenu = async (...keys: string[]) => {
+      await page.getByLabel('speed').click();
+      for (const key of keys) await page.keyboard.press(key);
+    };
     const controls = {
       'the file picker': () => openFirst(400),
-      'a menu': () =>
-        page
-          .getByLabel('speed')
-          .click()
-          .then(() => page.getByLabel('speed').selectOption('5')),
+      'a menu': () => useMenu('ArrowDown', 'Enter'),
+      'a menu without a change': () => useMenu('Escape'),
       'a checkbox': () => page.getByLabel('heartbeats').click(),
       'the filter': () => page.getByRole('searchbox').press('Enter'),
     };

@@ -65,20 +65,20 @@ const TEXTLESS = '[type=checkbox], [type=file], [type=range]';
  */
 function releasePointedControls(): () => void {
   const controller = new AbortController();
-  const listen = (type: string, act: () => void) =>
-    addEventListener(type, act, { capture: true, signal: controller.signal });
+  const options = { capture: true, signal: controller.signal };
   let isPointed = false;
-  const release = (controls: string) => () => {
+  const release = (controls: string) => {
     const focused = document.activeElement as HTMLElement | null;
-    if (isPointed && focused?.matches(`${controls}, ${TEXTLESS}`)) focused.blur();
+    if (isPointed && focused?.matches(controls)) focused.blur();
   };
-  for (const type of ['pointerdown', 'keydown'])
-    listen(type, () => {
-      isPointed = type === 'pointerdown';
-    });
-  listen('click', release('button, summary, [role=button]'));
-  // A click only opens a menu.
-  listen('change', release('select'));
+  const notice = ({ type }: Event) => {
+    // A menu needs the focus while it is open, and the page gets no keys until it has closed.
+    if (type === 'keydown') release('select');
+    isPointed = type === 'pointerdown';
+  };
+  addEventListener('pointerdown', notice, options);
+  addEventListener('keydown', notice, options);
+  addEventListener('click', () => release(`button, summary, [role=button], ${TEXTLESS}`), options);
   return () => controller.abort();
 }
 
@@ -86,11 +86,11 @@ function releasePointedControls(): () => void {
 export function useKeys(acts: { readonly [key: string]: (isShifted: boolean) => void }): void {
   useLayoutEffect(() => {
     const onKey = (event: KeyboardEvent) => {
-      const { target, key, shiftKey, ctrlKey, metaKey, altKey } = event;
+      const { key, shiftKey, ctrlKey, metaKey, altKey } = event;
       if (ctrlKey || metaKey || altKey || !Object.hasOwn(acts, key)) return;
       // Space presses the button that has the focus.
       const own = `select, textarea, dialog, ${key === ' ' ? 'input:not([type=range]), button' : `input:not(${TEXTLESS})`}`;
-      if (target instanceof Element && target.closest(own) !== null) return;
+      if (document.activeElement?.closest(own)) return;
       acts[key]?.(shiftKey);
       event.preventDefault();
     };
