@@ -78,6 +78,8 @@ async function requestWithStatus<T>(
     })
     .finally(() => ending.unsubscribe());
   responses.next();
+  // Only after a response, because a new read would wait for a silent node from the start.
+  if (options.method !== undefined) changes.next();
   setClock(response.headers.get('date'));
   if (path === 'charts')
     codeProblem.next(decodeURIComponent(response.headers.get('actorum-problem') ?? '') || null);
@@ -101,7 +103,7 @@ export function change<T>(method: string, path: string, body?: string, ifIndex?:
     ...(body !== undefined && { 'content-type': RICH_JSON }),
   };
   const content = body === undefined ? {} : { body };
-  return request<T>(path, { method, headers, ...content }).finally(() => changes.next());
+  return request<T>(path, { method, headers, ...content });
 }
 
 /** What the user has seen of a key. A change replaces only this. */
@@ -121,14 +123,10 @@ export type ChangedKey = {
 
 /**
  * Writes or deletes a key. Except in mode lww, it replaces only the versions that the user has `seen`. A write keeps the lease.
- * @param body the value as JSON
+ * @param body the value as JSON; without it, the key is deleted
  */
-export function changeKey(
-  method: 'PUT' | 'DELETE',
-  key: string,
-  seen: SeenKey,
-  body?: string,
-): Promise<ChangedKey> {
+export function changeKey(key: string, seen: SeenKey, body?: string): Promise<ChangedKey> {
+  const method = body === undefined ? 'DELETE' : 'PUT';
   const [version] = seen.versions;
   const headers: Record<string, string> = {};
   if (seen.context !== undefined) headers['actorum-context'] = seen.context;
@@ -137,12 +135,12 @@ export function changeKey(
   const content = body === undefined ? {} : { body };
   const lease = method === 'PUT' ? seen.lease : undefined;
   const path = `kv/${encoded(key)}${lease === undefined ? '' : `?lease=${lease}`}`;
-  return requestWithStatus<{ context?: string; index?: number }>(path, { method, headers, ...content })
-    .then(({ status, body: { context, index } }) => {
+  return requestWithStatus<{ context?: string; index?: number }>(path, { method, headers, ...content }).then(
+    ({ status, body: { context, index } }) => {
       const versions = body === undefined ? [] : [{ value: fromJson(body) as Json, index }];
       return { result: { chart: seen.chart, versions, context, lease }, underReplicated: status === 202 };
-    })
-    .finally(() => changes.next());
+    },
+  );
 }
 
 export function actorPathOf(type: string, id: string): string {

@@ -23,12 +23,7 @@ type Lease = {
   readonly next: string | null;
 };
 /** The text in the form, and the key as the user has last seen or changed it. A later write must not be overwritten. */
-type Draft = {
-  readonly text: string;
-  readonly seen: SeenKey;
-  /** The text has been written. It stays until the page has read the key again. */
-  readonly isWritten?: boolean;
-};
+type Draft = { readonly text: string; readonly seen: SeenKey };
 type Version = Register['versions'][number];
 
 /** One key: the chart of its register, its versions, its lease, and the ways to change it. */
@@ -37,24 +32,18 @@ export function KeyScreen({ name }: { readonly name: string }) {
   const action = useAction();
   const [draft, setDraft] = useState<Draft | null>(null);
   const [warning, setWarning] = useState<string>();
-  useLayoutEffect(() => setDraft((before) => (before?.isWritten ? null : before)), [register]);
-  const change = async (seen: SeenKey, body?: string): Promise<SeenKey> => {
-    const { result, underReplicated } = await changeKey(
-      body === undefined ? 'DELETE' : 'PUT',
-      name,
-      seen,
-      body,
-    );
+  /** The result of the user's latest change, until the page has read the key again. */
+  const [changed, setChanged] = useState<SeenKey | null>(null);
+  useLayoutEffect(() => setChanged(null), [register]);
+  /** Writes a value, or deletes the key. A draft then replaces the result. */
+  const change = async (seen: SeenKey, body?: string) => {
+    const { result, underReplicated } = await changeKey(name, seen, body);
     setWarning(underReplicated ? UNDER_REPLICATED : undefined);
-    return result;
-  };
-  /** Keeps one version, or none. The draft then replaces the result. */
-  const reduceTo = async (seen: Register, kept?: Version) => {
-    const result = await change(seen, kept && JSON.stringify(kept.value));
+    setChanged(result);
     setDraft((before) => before && { ...before, seen: result });
   };
-  const remove = (seen: Register) => {
-    if (confirm(`Delete the key ${name}? This cannot be undone.`)) void action.run(() => reduceTo(seen));
+  const remove = (seen: SeenKey) => {
+    if (confirm(`Delete the key ${name}? This cannot be undone.`)) void action.run(() => change(seen));
   };
   return (
     <>
@@ -69,7 +58,7 @@ export function KeyScreen({ name }: { readonly name: string }) {
         ) : null}
         <span class="grow" />
         {register?.versions.length ? (
-          <ChangeButton class="danger" disabled={action.isBusy} onClick={() => remove(register)}>
+          <ChangeButton class="danger" disabled={action.isBusy} onClick={() => remove(changed ?? register)}>
             Delete
           </ChangeButton>
         ) : null}
@@ -84,7 +73,10 @@ export function KeyScreen({ name }: { readonly name: string }) {
             {register.lease ? <LitChart chart="lease" state="granted" /> : null}
           </div>
           <div>
-            <Versions versions={register.versions} keep={(version) => reduceTo(register, version)} />
+            <Versions
+              versions={register.versions}
+              keep={({ value }) => change(changed ?? register, JSON.stringify(value))}
+            />
             {register.lease === 'hidden' ? (
               <Sheet title="Lease" name="lease">
                 <p class="empty">
@@ -95,7 +87,7 @@ export function KeyScreen({ name }: { readonly name: string }) {
             ) : (
               <>
                 {register.lease ? <LeaseDetails name={name} id={register.lease} /> : null}
-                <Editor {...{ register, draft, setDraft, change }} />
+                <Editor latest={changed ?? register} {...{ draft, setDraft, change }} />
               </>
             )}
           </div>
@@ -191,14 +183,16 @@ function describeWrite(version: Version): string[] {
 }
 
 type EditorProps = {
-  readonly register: Register;
+  readonly latest: SeenKey;
   readonly draft: Draft | null;
   readonly setDraft: Dispatch<StateUpdater<Draft | null>>;
-  readonly change: (seen: SeenKey, body: string) => Promise<SeenKey>;
+  readonly change: (seen: SeenKey, body: string) => Promise<void>;
 };
 
-function Editor({ register, draft, setDraft, change }: EditorProps) {
-  const seen = draft?.seen ?? register;
+function Editor({ latest, draft, setDraft, change }: EditorProps) {
+  // A new form has no message about the discarded draft.
+  const [discards, setDiscards] = useState(0);
+  const seen = draft?.seen ?? latest;
   const values = seen.versions.map(({ value }) => value);
   const isConflict = values.length > 1;
   const text = draft?.text ?? JSON.stringify(isConflict ? values : (values[0] ?? null), null, 2);
@@ -206,27 +200,28 @@ function Editor({ register, draft, setDraft, change }: EditorProps) {
     if (isConflict && draft === null)
       throw new Error('These are all the siblings. Merge them into a single value that replaces them.');
     try {
-      const result = await change(seen, typed);
-      // What the user has typed meanwhile is the draft of the next write.
-      setDraft((current) =>
-        current === draft || current === null
-          ? { text: typed, seen: result, isWritten: true }
-          : { ...current, seen: result },
-      );
+      await change(seen, typed);
     } catch (error) {
       if ((error as { readonly status?: number }).status !== 412) throw error;
       throw new Error('Another client has changed this key. Press Discard to start from its new value.');
     }
+    // What the user has typed meanwhile is the draft of the next write.
+    setDraft((current) => (current?.text === typed ? null : current));
     return `Written at ${localTimeText(nowMs())}.`;
   };
-  const discard = (
-    <button type="button" hidden={draft === null || draft.isWritten} onClick={() => setDraft(null)}>
+  const discard = () => {
+    setDraft(null);
+    setDiscards(discards + 1);
+  };
+  const tools = (
+    <button type="button" hidden={draft === null} onClick={discard}>
       Discard
     </button>
   );
   return (
-    <Sheet title={isConflict ? 'Or merge them' : 'Write a value'} tools={discard}>
+    <Sheet title={isConflict ? 'Or merge them' : 'Write a value'} tools={tools}>
       <JsonForm
+        key={discards}
         label="value"
         verb={isConflict ? `Replace ${counted(values.length, 'sibling')}` : 'Write'}
         text={text}

@@ -115,6 +115,8 @@ describe.skipIf(executable === null)('the keys of the console', () => {
       await shows('.problem', refusal);
     }
     expect((await cluster.get(KEY)).value).toBe('tea');
+    await press('Discard');
+    await page.locator('.problem').waitFor({ state: 'detached' });
   });
 
   it.each([
@@ -147,6 +149,41 @@ describe.skipIf(executable === null)('the keys of the console', () => {
     // Without a draft, the form follows the key again.
     await cluster.put(KEY, 'rice');
     await expect.poll(() => form.inputValue(), PATIENT).toContain('rice');
+  });
+
+  it.each([
+    ['Raft', { workload: undefined, mode: undefined }, 'Delete', /^null$/],
+    ['vv', { mode: 'vv' }, 'Keep only this', /^"\w+"$/],
+  ] as const)(
+    'bases each change on the one before, without a read, on %s',
+    async (_, options, first, left) => {
+      const cluster = await openKey(options, 'milk', 'tea');
+      await shows('.versions pre', '"tea"');
+      const form = page.getByLabel('value');
+      const release = await holdRequests(page, /registers/);
+      await press(first);
+      await expect.poll(() => form.inputValue(), PATIENT).toMatch(left);
+      await form.fill('1');
+      await press('Write');
+      await shows('[role=status]', 'Written');
+      expect((await cluster.get(KEY)).value).toBe(1);
+      await press('Delete');
+      await expect.poll(async () => (await cluster.get(KEY)).value, PATIENT).toBeUndefined();
+      await release();
+    },
+  );
+
+  it('does not wait anew for a silent node after a change has failed', async () => {
+    await openKey({ mode: 'lww' }, 'milk');
+    await shows('.versions pre', '"milk"');
+    const release = await holdRequests(page, /charts$/);
+    const poll = await page.waitForRequest(/charts$/);
+    await page.route('**/kv/*', (route) => route.abort());
+    await press('Write');
+    await shows('.form .problem', 'may have been applied');
+    // This poll tells whether the page is live, so only its own timeout may end it.
+    expect([poll.failure(), await page.innerText('.bar .status')]).not.toEqual([expect.anything(), '● live']);
+    await release();
   });
 
   it("shows a key's lease, and a write keeps it", async () => {
