@@ -221,7 +221,7 @@ describe.skipIf(executable === null)('the page, in a browser', () => {
     expect(page.url()).toContain('14000:kill:n1');
   });
 
-  it('takes a double click as one move, and has its keys after the pointer has used a control', async () => {
+  it('takes each of two quick clicks, and has its keys after the pointer has used a control', async () => {
     await open('#t=1500');
     await page.getByLabel('speed').click();
     await page.getByLabel('speed').selectOption('0');
@@ -231,7 +231,7 @@ describe.skipIf(executable === null)('the page, in a browser', () => {
     await clickAgain(page);
     await button('Clock +5 s').dblclick();
     await expect.poll(() => page.url(), SOON).toContain('1500:clock:n2:10000');
-    expect(page.url()).toContain('1500:kill:n2,1500:clock:n2:5000');
+    expect(page.url()).toContain('1500:kill:n2,1500:start:n2,1500:clock:n2:5000');
 
     await page.getByLabel('time').click({ position: { x: 30, y: 5 } });
     await says('.now', /^0\.[01]\d\d s$/);

@@ -1,4 +1,3 @@
-import { useRef } from 'preact/hooks';
 import { hasLog } from '../../../../../machines/workloads.ts';
 import type { SimulatedHost } from '../../../simulator/host.ts';
 import { cutsBetween, type PlaySession } from '../session.ts';
@@ -21,14 +20,9 @@ export function Actions(props: Props) {
   const title = transit
     ? `“${transit.text || transit.body.type}” from ${nameOf(transit.src)} to ${nameOf(transit.dest)}`
     : host?.name;
-  const pressed = useRef('');
-  const press = ([label, moves]: Action, clicks: number) => {
-    // The first click of a double click may have put another button here.
-    if (moves.length === 0 || (clicks > 1 && label !== pressed.current)) return;
-    pressed.current = label;
-    // The button was drawn for an earlier moment, in which another node may have led.
+  // The button was drawn for an earlier moment, in which another node may have led.
+  const press = (label: string) =>
     game.playChosen(() => listActions(props).find(([other]) => other === label)?.[1] ?? []);
-  };
   if (!game.takesMoves) {
     const state = session.run.isOver ? 'The run is over.' : 'The cluster recovers.';
     return <p class="actions quiet">{state} Go back in time to change something.</p>;
@@ -51,7 +45,7 @@ export function Actions(props: Props) {
           type="button"
           class={appearance}
           aria-disabled={moves.length === 0}
-          onClick={({ detail }) => press([label, moves], detail)}
+          onClick={() => moves.length > 0 && press(label)}
         >
           {label}
         </button>
