@@ -109,7 +109,16 @@ function client(url = node.url, options: ConnectOptions = {}) {
     losesAnswers: false,
     asked: [] as string[],
     streams: new Set<AbortController>(),
+    /** The text that has arrived on all streams. */
+    heard: '',
   };
+  const overhear = () =>
+    new TransformStream({
+      transform(bytes, stream) {
+        net.heard += Buffer.from(bytes);
+        stream.enqueue(bytes);
+      },
+    });
   const cluster = connect(url, {
     deadlineMs: 60_000,
     timeoutMs: 60_000,
@@ -122,7 +131,8 @@ function client(url = node.url, options: ConnectOptions = {}) {
       own.signal.addEventListener('abort', () => net.streams.delete(own));
       if (path === '/actors') net.streams.add(own);
       const response = await fetch(address, { ...init, signal: own.signal });
-      if (!net.losesAnswers || path === '/actors') return response;
+      if (path === '/actors') return new Response(response.body?.pipeThrough(overhear()), response);
+      if (!net.losesAnswers) return response;
       net.losesAnswers = false;
       throw new TypeError('fetch failed');
     },
@@ -414,16 +424,13 @@ test('a ref creates its actor, unless the type or the caller disables that', asy
 
 test('after a gap, a ref resumes from the current snapshot, and a missing actor gets no 410 for the deletion of another', async () => {
   const { set } = NamedTimers.prototype;
-  let keepAlives = 0;
   const timers = vi.spyOn(NamedTimers.prototype, 'set').mockImplementation(function (
     this: NamedTimers,
     name,
     ms,
     then,
   ) {
-    const isKeepAlive = /keep.(actors )?alive/.test(name);
-    keepAlives += Number(isKeepAlive);
-    return set.call(this, name, isKeepAlive ? 50 : ms, then);
+    return set.call(this, name, /keep.(actors )?alive/.test(name) ? 50 : ms, then);
   });
   onTestFinished(() => timers.mockRestore());
   const own = await ownNodes(actors);
@@ -435,9 +442,10 @@ test('after a gap, a ref resumes from the current snapshot, and a missing actor 
   await eventually(() => ref.connection.getSnapshot().status).toBe('connected');
   // Both stores remember only the latest deletion among many names, and this name is among them.
   await own.ask('PUT', '/actors/lamp/1151570', {});
-  await own.ask('DELETE', '/actors/lamp/1151570');
-  keepAlives = 0;
-  await eventually(() => keepAlives).toBeGreaterThan(3);
+  const deletion = await own.ask('DELETE', '/actors/lamp/1151570');
+  // A keep-alive advances the cursor of the missing actor, which comes second in the stream.
+  const reached = () => Number([...net.heard.matchAll(/^reached: 1 (\d+)/gm)].at(-1)?.[1] ?? 0);
+  await eventually(reached).toBeGreaterThanOrEqual(deletion.body.index);
   cut();
   for (const item of [1, 2]) await own.ask('POST', '/actors/forgetful/a', { type: 'ADD', item });
   await own.forgetRecentSteps();
