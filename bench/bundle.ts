@@ -21,7 +21,7 @@ export async function bundleOf(script: string, dir: string): Promise<string> {
     bundle: true,
     external: ['lmdb'],
     platform: 'node',
-    target: 'node20',
+    target: 'node26',
     format: 'esm',
     // Some packages are CommonJS, and load Node's modules with `require`.
     banner: {

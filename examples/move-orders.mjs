@@ -27,7 +27,7 @@ async function move({ id, snapshot, updated_at }) {
 
 await database.query('alter table orders add column if not exists moved boolean not null default false');
 const page = 'select * from orders where not moved and id > $1 order by id limit 100';
-for (let last = ''; ; ) {
+for (let last = ''; ;) {
   const { rows } = await database.query(page, [last]);
   if (rows.length === 0) break;
   const ids = await Promise.all(rows.map(move));

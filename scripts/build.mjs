@@ -23,7 +23,7 @@ if (npm === 'exec' && step === 'prepare' && existsSync('dist/actorum.js')) proce
 
 const withTypes = !process.argv.includes('--no-types');
 const { engines, exports } = JSON.parse(readFileSync('package.json', 'utf8'));
-const [, oldestNode, oldestMajor, oldestMinor] = /^>=((\d+)\.(\d+))$/.exec(engines.node);
+const [, oldestNode] = /^>=(\d+)$/.exec(engines.node);
 const common = {
   bundle: true,
   platform: 'node',
@@ -76,7 +76,6 @@ if (withTypes) rmSync('dist', { recursive: true, force: true });
 const modules = {
   'bundle-check': 'src/server/bundle-check.ts',
   executor: 'src/server/executor/main.ts',
-  'import-hooks': 'src/core/host/loader/import-hooks.ts',
   'liveness-thread': 'src/server/transport/liveness-thread.ts',
   'run-typescript': 'src/tools/processes/run-typescript.ts',
   'sim-worker': 'src/main/sim-worker.ts',
@@ -168,14 +167,13 @@ const inlineMigrations = {
     }),
 };
 
-// The executable is valid both as an ES module, as in the package, and as CommonJS. Node 21, and 22 before
-// 22.7, loads it as CommonJS when it is copied elsewhere. So its text has no `import` or `export` statements.
+// The executable is valid both as an ES module, as in the package, and as CommonJS, as when it is copied into
+// a project of that type. So its text has no `import` or `export` statements.
 // The check of the Node version runs first, in any version that can parse the file. The function is in
 // parentheses so that V8 compiles it at once. Without them, V8 parses the text twice, and a node starts a
 // fifth slower. `import()` of node:fs would also load its streams and promises.
 const banner = `#!/usr/bin/env node
-const [__major, __minor] = process.versions.node.split('.').map(Number);
-if (__major < ${oldestMajor} || (__major === ${oldestMajor} && __minor < ${oldestMinor})) {
+if (parseInt(process.versions.node, 10) < ${oldestNode}) {
   console.error('actorum needs Node.js ${oldestNode} or later, and this is ' + process.version + ': install a later one from https://nodejs.org');
   process.exit(2);
 }
@@ -238,14 +236,7 @@ const addonFiles = Object.keys(lmdb.optionalDependencies).flatMap((name) =>
     (file) => `${name}/${file}`,
   ),
 );
-const traced = [
-  './executor.js',
-  './import-hooks.js',
-  './watchdog.js',
-  './liveness-thread.js',
-  './console.html.gz',
-  ...addonFiles,
-];
+const traced = ['./executor.js', './watchdog.js', './liveness-thread.js', './console.html.gz', ...addonFiles];
 writeFileSync(
   'dist/traced-files.cjs',
   traced.map((file) => `try { require.resolve('${file}'); } catch {}\n`).join(''),

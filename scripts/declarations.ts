@@ -34,7 +34,7 @@ export function readDeclarations(folder: string = MACHINES): { [id: string]: Dec
       strict: true,
       allowImportingTsExtensions: true,
       noEmit: true,
-      lib: ['lib.es2023.d.ts'],
+      lib: ['lib.es2025.d.ts'],
       types: [],
     },
   });

@@ -93,7 +93,10 @@ function prepare(
  * @param runTests runs `test/machines/raft/` on a mutant, and returns the test that fails
  * @returns the exit code
  */
-export function runRaftCampaign(only: string, runTests: (mutant: string) => string | null): number {
+export async function runRaftCampaign(
+  only: string,
+  runTests: (mutant: string) => string | null,
+): Promise<number> {
   const mutants = listRaftMutants().filter((name) => name.includes(only));
   if (mutants.length === 0) {
     inform(`no mutant has "${only}" in its name; try a state, an event, an action or a guard`);
@@ -109,24 +112,23 @@ export function runRaftCampaign(only: string, runTests: (mutant: string) => stri
   const search = prepare(SEARCHES, ['timer.set', 'timer.clear', 'leader.changed', 'recovery']);
   const simulate = prepare(SIMULATIONS);
   // The tests from the chart's model need no process of their own, so they come first.
-  const test = (mutant: string, machine: RaftMachine) =>
-    raftTests.objectionTo(machine)?.split('\n')[0] ?? runTests(mutant);
-  const failure = test('none', createRaftMutant('none'));
+  const test = async (mutant: string, machine: RaftMachine) =>
+    (await raftTests.objectionTo(machine))?.split('\n')[0] ?? runTests(mutant);
+  const failure = await test('none', createRaftMutant('none'));
   if (failure !== null) throw new Error(`a test fails without a mutant: ${failure}`);
   mkdirSync(STORE, { recursive: true });
-  const rows = mutants.map((mutant, i) => {
+  for (const [i, mutant] of mutants.entries()) {
     inform(`${i + 1} of ${mutants.length}: ${mutant}`);
     const machine = createRaftMutant(mutant);
     results[mutant] ??= {
       check: search(mutant, machine),
       sim: simulate(mutant, machine),
-      tests: test(mutant, machine),
+      tests: await test(mutant, machine),
     };
     writeFileSync(file, JSON.stringify(results));
-    return { mutant, ...results[mutant] };
-  });
+  }
   rmSync(file);
-  return report(rows);
+  return report(mutants.map((mutant) => ({ mutant, ...results[mutant]! })));
 }
 
 function report(rows: readonly (Findings & { readonly mutant: string })[]): number {

@@ -32,7 +32,7 @@ const LEAST_CPU_MS = 250;
 export async function measureMean(readCpuMs: () => number, work: () => Promise<unknown>): Promise<number> {
   const round = async () => {
     const fromMs = readCpuMs();
-    for (let calls = 0; ; ) {
+    for (let calls = 0; ;) {
       for (const _ of range(1 + (calls >> 1))) {
         await work();
         calls += 1;

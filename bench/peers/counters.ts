@@ -20,6 +20,6 @@ export const counter = counting('counter', (count) => count + 1);
 /** Uses 1 ms of CPU time for each event. A wait on the clock would also count the time when another process has the core. */
 export const busy = counting('busy', (count) => {
   const before = process.cpuUsage();
-  for (let used = process.cpuUsage(before); used.user + used.system < 1000; ) used = process.cpuUsage(before);
+  for (let used = process.cpuUsage(before); used.user + used.system < 1000;) used = process.cpuUsage(before);
   return count + 1;
 });

@@ -113,7 +113,7 @@ export class Pods {
   async list(session: Session): Promise<boolean> {
     let from = PREFIX;
     let right = 0;
-    for (let revision = 0; ; ) {
+    for (let revision = 0; ;) {
       const page = await session.call(
         'KV/Range',
         rangeFrom(from) + numberField(3, PAGE_KEYS) + numberField(4, revision),

@@ -131,7 +131,7 @@ function createSecret(api: ApiServer, name: string): Promise<void> {
 function listSecrets(api: ApiServer) {
   return eventually(async () => {
     const secrets: { readonly version: number; readonly hash: string }[] = [];
-    for (let next = ''; next !== undefined; ) {
+    for (let next = ''; next !== undefined;) {
       const { items, metadata, message } = await api.call('GET', `${SECRETS}?limit=2000&continue=${next}`);
       assert.ok(items, message);
       for (const item of items) {

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { createMachine } from 'xstate';
 import { checkout } from '../../examples/checkout.ts';
 import { catalogue } from '../../machines/index.ts';
@@ -52,7 +52,7 @@ const EVENTS = [
   '- item',
 ];
 
-const AWKWARD = [...new Set(fc.sample(awkwardName, { seed: 1, numRuns: 60 }))];
+const AWKWARD = [...new Set(await fc.sample(awkwardName, { seed: 1, numRuns: 60 }))];
 
 /** Charts with the structures and names that Mermaid treats specially. */
 const DIFFICULT: { readonly [id: string]: object } = {

@@ -19,7 +19,7 @@ export const next: Recipe = {
     'react-dom@19.3.1',
     'typescript@6.0.3',
     '@types/react@19.2.2',
-    '@types/node@20.19.43',
+    '@types/node@26.6.13',
   ],
   async run(workspace) {
     cpSync('examples/next', workspace.dir, { recursive: true });

@@ -162,7 +162,7 @@ async function awaitDatabase(
   log: Logger,
 ): Promise<string | null> {
   let warnedMs = Number.NEGATIVE_INFINITY;
-  for (let problem: UsageError = first; !worker.isStopping; ) {
+  for (let problem: UsageError = first; !worker.isStopping;) {
     if (!(problem instanceof DatabaseAway)) {
       worker.fail(`${problem.message}; ${problem.hint}`);
       break;

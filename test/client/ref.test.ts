@@ -2,7 +2,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { useSelector } from '@xstate/react';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { parseHTML } from 'linkedom';
 import { createElement } from 'react';
 import { createRoot } from 'react-dom/client';
@@ -219,7 +219,7 @@ test('dates and maps survive in both directions, and plain clients get plain JSO
   }
 });
 
-test('any value round-trips through rich JSON, which is its plain JSON plus type annotations', () => {
+test('any value round-trips through rich JSON, which is its plain JSON plus type annotations', async () => {
   const options = { withDate: true, withMap: true, withSet: true, withBigInt: true };
   const key = fc.constantFrom('a', '', '$types', '0', '\t', 'length');
   const leaves = [
@@ -227,7 +227,7 @@ test('any value round-trips through rich JSON, which is its plain JSON plus type
     fc.integer(),
     fc.constantFrom(null, 1 / 0, 0 / 0, /a\/b/gi, new Uint8Array([1, 2])),
   ];
-  fc.assert(
+  await fc.assert(
     fc.property(fc.anything({ ...options, key, values: leaves }), (value) => {
       for (const event of [{ value }, { $types: value }]) {
         const text = richText(event);

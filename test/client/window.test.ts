@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { afterEach, beforeEach, expect, it, vi } from 'vitest';
 import { type ConnectOptions, connect, type RequestFailed } from '../../src/client/index.ts';
 import { CallWindow, MAX_CALLS, type Ticket } from '../../src/client/window.ts';
@@ -294,7 +294,7 @@ it('bounds the queue', () => {
   expect(refusals).toEqual([null, expect.stringContaining('100000 calls')]);
 });
 
-it('keeps its limits, and loses no place, whatever the calls do', () => {
+it('keeps its limits, and loses no place, whatever the calls do', async () => {
   const step = fc.record({
     action: fc.constantFrom('enter', 'enter', 'retry', 'leaveSeries', 'end'),
     at: fc.nat(),
@@ -331,7 +331,7 @@ it('keeps its limits, and loses no place, whatever the calls do', () => {
     while (calls.length > 0) end(calls.find(({ ticket }) => ticket.hasPlace)!.ticket);
     expect(vi.getTimerCount()).toBe(0);
   });
-  fc.assert(property, { numRuns: 100 * MORE });
+  await fc.assert(property, { numRuns: 100 * MORE });
 });
 
 function createClients() {

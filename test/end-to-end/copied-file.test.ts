@@ -26,7 +26,7 @@ describe('actorum.js, copied to an empty folder,', () => {
   };
 
   it.each([
-    ['a CommonJS file, as Node before 20.19 loads it', 'commonjs'],
+    ['a CommonJS file', 'commonjs'],
     ['an ES module', 'module'],
   ])('runs a node as %s', (_, type) => {
     writeFileSync(join(folder, 'package.json'), JSON.stringify({ type }));
@@ -63,14 +63,14 @@ describe('actorum.js, copied to an empty folder,', () => {
   });
 
   it('fails with one line when Node is too old', () => {
-    const versions = "{ ...process.versions, node: '20.18.3' }";
-    const older = `Object.defineProperties(process, { versions: { value: ${versions} }, version: { value: 'v20.18.3' } })`;
+    const versions = "{ ...process.versions, node: '24.16.0' }";
+    const older = `Object.defineProperties(process, { versions: { value: ${versions} }, version: { value: 'v24.16.0' } })`;
     writeFileSync(join(folder, 'older.cjs'), older);
     expect(run('-r', './older.cjs', 'actorum.js', 'node')).toEqual({
       status: 2,
       stdout: '',
       stderr:
-        'actorum needs Node.js 20.19 or later, and this is v20.18.3: install a later one from https://nodejs.org\n',
+        'actorum needs Node.js 26 or later, and this is v24.16.0: install a later one from https://nodejs.org\n',
     });
   });
 });

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { canonical, type Json, sameJson } from '../../machines/json.ts';
 import { jsonObject, toJson } from '../../machines/json-text.ts';
@@ -38,19 +38,23 @@ function equal(a: Json, b: Json): boolean {
 const parse = (text: string): Json => JSON.parse(text);
 
 describe('the canonical text of a JSON value', () => {
-  it('parses to an equal value', () => {
-    fc.assert(fc.property(values, (value) => void expect(equal(parse(canonical(value)), value)).toBe(true)));
+  it('parses to an equal value', async () => {
+    await fc.assert(
+      fc.property(values, (value) => void expect(equal(parse(canonical(value)), value)).toBe(true)),
+    );
   });
 
-  it('does not depend on the order of members', () => {
-    fc.assert(fc.property(values, (value) => void expect(canonical(shuffled(value))).toBe(canonical(value))));
+  it('does not depend on the order of members', async () => {
+    await fc.assert(
+      fc.property(values, (value) => void expect(canonical(shuffled(value))).toBe(canonical(value))),
+    );
   });
 
-  it('is the same for two values exactly when they are equal', () => {
+  it('is the same for two values exactly when they are equal', async () => {
     const near = values.chain((value) =>
       fc.tuple(fc.constant(value), fc.oneof(values, fc.constant(shuffled(value)))),
     );
-    fc.assert(
+    await fc.assert(
       fc.property(near, ([a, b]) => {
         expect(canonical(a) === canonical(b)).toBe(equal(a, b));
         expect(sameJson(a, b)).toBe(equal(a, b));
@@ -92,7 +96,7 @@ describe('the canonical text of a JSON value', () => {
   }
 });
 
-it('merging JSON texts and fields works like an object spread', () => {
+it('merging JSON texts and fields works like an object spread', async () => {
   const object = fc.dictionary(fc.string(), fc.jsonValue(), { maxKeys: 2 });
   const property = fc.property(
     object,
@@ -105,7 +109,7 @@ it('merging JSON texts and fields works like an object spread', () => {
       );
     },
   );
-  fc.assert(property, { examples: [[{}, undefined, {}]] });
+  await fc.assert(property, { examples: [[{}, undefined, {}]] });
 });
 
 // These can fail only on a runtime with the bug, such as Node 24.16.
@@ -125,7 +129,7 @@ describe('fromJson', () => {
     ),
   }));
 
-  it('keeps each field name and its place, whatever was parsed before', () => {
+  it('keeps each field name and its place, whatever was parsed before', async () => {
     const property = fc.property(fc.array(escapedValues), fc.constantFrom(0, 1), (list, indent) => {
       const texts = list.map((value) =>
         JSON.stringify(value, null, indent).replace(/^( *"(?:[^"\\]|\\.)*"):/gm, '$1 :'),
@@ -133,10 +137,10 @@ describe('fromJson', () => {
       const parsed = texts.map((text) => fromJson(text));
       expect(JSON.stringify(parsed)).toBe(JSON.stringify(list));
     });
-    fc.assert(property, { numRuns: 500 });
+    await fc.assert(property, { numRuns: 500 });
   });
 
-  it('does not take an earlier name that equals the start of the source text', () => {
+  it('does not take an earlier name that equals the start of the source text', async () => {
     let shapes = 0;
     const property = fc.property(names, escapedValues, (name, value) => {
       // V8 expects the earlier name only after a field that had no other successor.
@@ -148,7 +152,7 @@ describe('fromJson', () => {
       const parsed = pair.map((one) => fromJson(JSON.stringify(one)));
       expect(JSON.stringify(parsed)).toBe(JSON.stringify(pair));
     });
-    fc.assert(property);
+    await fc.assert(property);
   });
 
   it('treats repeated names, deep values and errors as JSON.parse does', () => {

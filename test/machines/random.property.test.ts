@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { fraction, nextRandom } from '../../machines/random.ts';
 
@@ -8,8 +8,8 @@ fc.configureGlobal({ seed: 7 });
 const uint32 = fc.integer({ min: 0, max: 0xffffffff });
 
 describe('the random generator', () => {
-  it('keeps its state an unsigned 32-bit integer, and returns fractions from 0 to below 1', () => {
-    fc.assert(
+  it('keeps its state an unsigned 32-bit integer, and returns fractions from 0 to below 1', async () => {
+    await fc.assert(
       fc.property(uint32, (state) => {
         const next = nextRandom(state);
         expect(next).toBe(next >>> 0);
@@ -21,8 +21,8 @@ describe('the random generator', () => {
     );
   });
 
-  it('is uniform: for any seed, each tenth gets about a tenth of the numbers', () => {
-    fc.assert(
+  it('is uniform: for any seed, each tenth gets about a tenth of the numbers', async () => {
+    await fc.assert(
       fc.property(uint32, (seed) => {
         const tenths = new Array<number>(10).fill(0);
         let state = seed;

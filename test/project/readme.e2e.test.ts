@@ -170,16 +170,14 @@ describe('the README', () => {
     expect(readFileSync(join(ROOT, '.ci/run'), 'utf8')).toContain(TEST_COMMAND);
   });
 
-  // The oldest supported Node is the one that dependencies drop first.
-  if (process.version.startsWith('v20.'))
-    it('installs packages that all support this Node', () => {
-      const folder = mkdtempSync(join(tmpdir(), 'readme-'));
-      onTestFinished(() => rmSync(folder, { recursive: true }));
-      for (const name of ['package.json', 'package-lock.json']) cpSync(join(ROOT, name), join(folder, name));
-      const args = ['ci', '--dry-run', '--offline', '--no-audit', '--ignore-scripts', '--engine-strict'];
-      const { status, stderr } = spawnSync('npm', args, { cwd: folder, encoding: 'utf8' });
-      expect(status, stderr).toBe(0);
-    });
+  it('installs packages that all support this Node', () => {
+    const folder = mkdtempSync(join(tmpdir(), 'readme-'));
+    onTestFinished(() => rmSync(folder, { recursive: true }));
+    for (const name of ['package.json', 'package-lock.json']) cpSync(join(ROOT, name), join(folder, name));
+    const args = ['ci', '--dry-run', '--offline', '--no-audit', '--ignore-scripts', '--engine-strict'];
+    const { status, stderr } = spawnSync('npm', args, { cwd: folder, encoding: 'utf8' });
+    expect(status, stderr).toBe(0);
+  });
 
   it('installs no package whose install script npm would warn about', () => {
     const readJson = (name: string) => JSON.parse(readFileSync(join(ROOT, name), 'utf8'));

@@ -2,7 +2,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { inspect } from 'node:util';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { assign, createMachine } from 'xstate';
 import { type Cluster, connect, DELETE, type Lease, RequestFailed } from '../../src/client/index.ts';
@@ -351,7 +351,7 @@ it('covers every method, with arguments that are valid', async () => {
 });
 
 it('an argument of another type is refused by name, or means what a valid one means', async () => {
-  const property = fc.asyncProperty(anything, async (slip) => {
+  const property = fc.property(anything, async (slip) => {
     for (const call of CALLS) for (const path of listPaths(call[2])) await checkSlip(call, path, slip);
   });
   await fc.assert(property, {
@@ -372,7 +372,7 @@ function toInstance(fields: Loose, hasGetters: boolean): object {
 
 it('well-typed arguments run: optional fields may be undefined, and objects may be instances', async () => {
   const forms = fc.array(fc.constantFrom('as is', 'undefined', 'fields', 'getters'), { minLength: 1 });
-  const property = fc.asyncProperty(forms, async (choices) => {
+  const property = fc.property(forms, async (choices) => {
     for (const call of CALLS) {
       let [given, equivalent] = [call[2], call[2]];
       for (const [position, path] of listPaths(call[2]).reverse().entries()) {
@@ -440,7 +440,7 @@ it('a value is stored with all that it holds, or refused', async () => {
     (value) => cluster.update('v', async () => value),
     (value) => cluster.transaction({ success: [{ type: 'put', key: 'v', value }] }),
   ];
-  const property = fc.asyncProperty(anything, async (slip) => {
+  const property = fc.property(anything, async (slip) => {
     const values = [slip, [slip], { a: slip, b: 1 }];
     for (const [write, value] of writes.flatMap((one) => values.map((part) => [one, part] as const))) {
       sharedLog.length = 0;

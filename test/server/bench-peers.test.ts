@@ -1,5 +1,5 @@
 import { once } from 'node:events';
-import { createServer } from 'node:http2';
+import { createServer, type ServerHttp2Stream } from 'node:http2';
 import type { AddressInfo } from 'node:net';
 import { buffer } from 'node:stream/consumers';
 import { expect, it } from 'vitest';
@@ -10,7 +10,7 @@ import { Counters } from '../../bench/peers/workloads.ts';
 it('bench peers counts failed gRPC calls, and notices a lost or doubled write', async () => {
   const stored = new Map<string, number>();
   let calls = 0;
-  const server = createServer().on('stream', async (stream, headers) => {
+  const server = createServer().on('stream', async (stream: ServerHttp2Stream, headers) => {
     const message = (await buffer(stream)).subarray(5);
     const keyEnd = 2 + message[1]!;
     calls += 1;

@@ -255,7 +255,7 @@ function countBytes(key: string, stored: StoredKey | undefined): number {
 
 function createBatch(createWrite: () => Write, batchBytes = BATCH.bytes): Write[] {
   const writes: Write[] = [];
-  for (let bytes = 0; writes.length < BATCH.keys && bytes < batchBytes; ) {
+  for (let bytes = 0; writes.length < BATCH.keys && bytes < batchBytes;) {
     const write = createWrite();
     writes.push(write);
     bytes += write[1];

@@ -708,7 +708,7 @@ it.runIf(SOAK).for([1, 40])(
     const paths = Array.from({ length: count }, (_, number) => `/actors/diary/${'d'.repeat(200)}${number}`);
     let steps = 0;
     const write = async () => {
-      for (let text = ''; !text.includes('writes are refused'); ) {
+      for (let text = ''; !text.includes('writes are refused');) {
         steps += 1;
         const body = JSON.stringify({ type: 'WRITE', text: String(steps).padEnd(550, 'x') });
         text = await readText(await sendPlainly(node.url + paths[steps % count], { method: 'POST', body }));

@@ -46,7 +46,7 @@ export class HttpLoad {
 
   /** Waits until so many more operations were carried out. */
   async serves(count: number): Promise<void> {
-    for (const target = this.served + count; this.served < target; ) await pause(20);
+    for (const target = this.served + count; this.served < target;) await pause(20);
   }
 
   note(fault: string): void {

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 
 /** Characters and words that mean something in XML, HTML, JavaScript, Markdown, Mermaid or a state path. */
 const PIECES = [

@@ -142,7 +142,7 @@ export function restart(world: World, at: number): World {
 /** Delivers the state of every replica to every other, until nothing changes. */
 export function converge(world: World): World {
   let now = world;
-  for (let changed = true; changed; ) {
+  for (let changed = true; changed;) {
     changed = false;
     for (let to = 0; to < now.replicas.length; to += 1) {
       for (const from of now.replicas) {

@@ -139,7 +139,7 @@ export function readCheckpoint(disk: DurableDisk<Uint8Array>): unknown {
   const reader = disk.openSnapshot();
   if (reader === null) return null;
   const items: StateItem[] = [];
-  for (let after: string | null = null; ; ) {
+  for (let after: string | null = null; ;) {
     const chunk = reader.read(after, 40);
     items.push(...chunk.items);
     after = chunk.next;

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { MORE, SOAK } from './more.ts';
 
 // Runs before each test file. Files share their process, so one would inherit the seed and the number of runs

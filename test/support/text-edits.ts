@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { fmix32 } from '../../src/core/util/hash.ts';
 
 /** Random changes of long texts, for the tests of deltas. The texts are valid within a JSON string. */

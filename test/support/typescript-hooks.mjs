@@ -3,17 +3,17 @@
 import { createHash } from 'node:crypto';
 import { existsSync, mkdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
-import { transform, version } from 'esbuild';
+import { transformSync, version } from 'esbuild';
 
 /** The test processes share their results through this folder. */
 const CACHE = fileURLToPath(new URL('../../node_modules/.cache/typescript-hooks/', import.meta.url));
 mkdirSync(CACHE, { recursive: true });
 
-export async function load(url, context, nextLoad) {
+export function load(url, context, nextLoad) {
   if (!url.startsWith('file:') || !new URL(url).pathname.endsWith('.ts')) return nextLoad(url, context);
   const sourcefile = fileURLToPath(url);
   const text = readFileSync(sourcefile, 'utf8');
-  const options = { loader: 'ts', target: 'node20', sourcemap: 'inline', sourcesContent: false, sourcefile };
+  const options = { loader: 'ts', target: 'node26', sourcemap: 'inline', sourcesContent: false, sourcefile };
   const cached =
     CACHE +
     createHash('sha1')
@@ -22,7 +22,7 @@ export async function load(url, context, nextLoad) {
   if (!existsSync(cached)) {
     // Another process must not read half a file.
     const draft = `${cached}.${process.pid}`;
-    const { code } = await transform(text, options);
+    const { code } = transformSync(text, options);
     writeFileSync(draft, code);
     renameSync(draft, cached);
   }

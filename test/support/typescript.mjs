@@ -1,7 +1,8 @@
 // The first setup file. It runs before each test file, and files share their process.
-import { register } from 'node:module';
+import { registerHooks } from 'node:module';
+import { load } from './typescript-hooks.mjs';
 
 if (!globalThis.importsTypeScript) {
   globalThis.importsTypeScript = true;
-  register('./typescript-hooks.mjs', import.meta.url);
+  registerHooks({ load });
 }

@@ -39,7 +39,7 @@ export function createLineFile(path: string, onError: (text: string) => void): L
     const bytes = Buffer.from(held);
     held = '';
     try {
-      for (let from = 0; fd !== null && from < bytes.length; ) from += writeSync(fd, bytes, from);
+      for (let from = 0; fd !== null && from < bytes.length;) from += writeSync(fd, bytes, from);
     } catch (error) {
       fd = null;
       onError(`writing ${path} failed: ${messageOf(error)}`);

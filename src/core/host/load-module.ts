@@ -14,7 +14,7 @@ export type Exports = Readonly<Record<string, unknown>>;
 
 /** The file types that `loadModule` can load. */
 const MODULE_EXTENSIONS = ['.ts', '.mts', '.cts', '.tsx', '.js', '.mjs', '.cjs', '.jsx'];
-/** The message of an error that a missing global of browsers causes. Node.js 25 has an empty `localStorage`. */
+/** The message of an error that a missing global of browsers causes. Node.js has a `localStorage` without a value. */
 const NEEDS_BROWSER = new RegExp(
   `^(${[
     'window|self|document|navigator|location|history|screen|(local|session)Storage|indexedDB|customElements',

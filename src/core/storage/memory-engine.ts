@@ -103,7 +103,7 @@ export class LayeredReader implements EngineReader {
   }
 
   last(from: Key, to: Key): readonly [key: Key, value: Bytes] | null {
-    for (let upperBound = to; ; ) {
+    for (let upperBound = to; ;) {
       let greatest: readonly [Key, Bytes] | null = null;
       for (const layer of this.#getLayers()) {
         const candidate = layer.last(from, upperBound);

@@ -209,7 +209,7 @@ function classifyItems<V>(engine: Engine<V>, superblock: Superblock, withState: 
       }
     }
   };
-  for (let { from, to } = kindRange('S'); ; ) {
+  for (let { from, to } = kindRange('S'); ;) {
     const [first] = engine.keys(from, to);
     if (first === undefined) break;
     const generation = generationOf(requireWellFormed(first));

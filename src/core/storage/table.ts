@@ -268,7 +268,7 @@ function createScan<V>(
   const largeGroups = new Map<string, LongNameGroup>();
 
   function* scan(prefix: string, from: string): Iterable<ScannedItem> {
-    for (let range = prefixRange(table, prefix, from); range.from < range.to; ) {
+    for (let range = prefixRange(table, prefix, from); range.from < range.to;) {
       let groupPrefix: string | null = null;
       for (const record of latestVersions(engine, range, state, true)) {
         groupPrefix = longNamePrefixOf(table, record[0]);

@@ -189,7 +189,7 @@ function isLog(value: object): value is Log {
 function logOf(log: Log, inner: (item: unknown) => Json): TracedLog {
   const { base, entries, length } = log;
   const terms: [number, number][] = [];
-  for (let end = length; end > base.index && terms.length < MAX_TERMS; ) {
+  for (let end = length; end > base.index && terms.length < MAX_TERMS;) {
     const term = termAt(log, end);
     const first = firstIndexOfTerm(log, term);
     terms.unshift([first, term]);

@@ -32,7 +32,7 @@ export function advance<T>(
   isLate?: () => boolean,
 ): IteratorResult<undefined, T> & { readonly cost: number } {
   let checkedCost = 0;
-  for (let cost = 0; ; ) {
+  for (let cost = 0; ;) {
     const step = work.next();
     if (step.done) return { done: true, value: step.value, cost };
     cost += step.value;

@@ -15,7 +15,7 @@ export function wrap(
   { firstWidth = width, findBreak = findSpace }: WrapOptions = {},
 ): string[] {
   const lines: string[] = [];
-  for (let rest = text; rest !== ''; ) {
+  for (let rest = text; rest !== '';) {
     const room = lines.length === 0 ? firstWidth : width;
     const end = rest.length <= room ? rest.length : findBreak(rest, room);
     lines.push(rest.slice(0, end).trimEnd());

@@ -80,7 +80,7 @@ export function packList(
   { first, headBytes = 0 }: { readonly first?: Json; readonly headBytes?: number } = {},
 ): Uint8Array {
   const parts = first === undefined ? [] : [packToBytes([first])];
-  for (let start = 0; start < list.length; ) {
+  for (let start = 0; start < list.length;) {
     const { elements, bytes } = findPart(list, start) ?? packPart(list, start);
     parts.push(bytes);
     start += elements.length;
@@ -129,7 +129,7 @@ export function unpack(bytes: Uint8Array, start = 0): Json | undefined {
 
 function unpackParts(packed: Uint8Array, start: number): Json | undefined {
   const list: Json[] = [];
-  for (let position = start; position < packed.length; ) {
+  for (let position = start; position < packed.length;) {
     const end = position + NUMBER_BYTES + readNumber(packed, position);
     const bytes = packed.subarray(position + NUMBER_BYTES, end);
     const elements = end <= packed.length ? unpackValue(bytes, 0) : undefined;

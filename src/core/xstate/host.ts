@@ -85,7 +85,7 @@ export class Host {
       for (const actor of this.#running) unregister(actor);
       for (const actor of this.#changed!.splice(0)) unregister(actor);
       // The actors that have ended on both branches need no change.
-      for (let [wanted, present] = [endings, this.#endings]; wanted !== present; ) {
+      for (let [wanted, present] = [endings, this.#endings]; wanted !== present;) {
         if (wanted.length < present.length) present = present.previous!;
         else {
           wanted.restore();

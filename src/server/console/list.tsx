@@ -182,7 +182,7 @@ function describeFilter(name: string, text: string): string {
 async function retryAll(type: string, filter: ListFilter, tell: (note: string) => void): Promise<void> {
   type Result = BulkResult & { readonly next: string | null };
   let [changed, refused, reason] = [0, 0, ''];
-  for (let after: string | null = ''; after !== null; ) {
+  for (let after: string | null = ''; after !== null;) {
     const result: Result = await change('POST', listPath(type, { ...filter, after }), '{"action":"retry"}');
     changed += result.changed;
     refused += result.refused.length;

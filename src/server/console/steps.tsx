@@ -18,7 +18,7 @@ export type ShownStep = SentStep & { readonly changes: readonly ValueChange[] };
 const MAX_SHOWN = 500;
 
 async function* pagesOf(path: string, after: number, options: Parameters<typeof request>[1]) {
-  for (let next: number | null = after; next !== null; ) {
+  for (let next: number | null = after; next !== null;) {
     const page: ListPage<SentStep, number> & { truncated: boolean } = await request(
       `${path}/history?limit=1000&after=${next}`,
       options,

@@ -54,7 +54,7 @@ export function addLeaseRoutes(routes: RouteContext, node: ServedNode): void {
     return { keys, next: hasMore ? names.at(-1)! : null };
   };
   const admitRevocation = async (request: FastifyRequest, id: string) => {
-    for (let after: Bytes | null = ''; after !== null; )
+    for (let after: Bytes | null = ''; after !== null;)
       after = (await listKeys(request, id, 'kv.write', after)).next;
   };
   const change = async (op: LeaseOperation, target: string, request: FastifyRequest, reply: FastifyReply) => {

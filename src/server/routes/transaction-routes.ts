@@ -111,7 +111,7 @@ function* query(node: ServedNode, transaction: KeyTransaction) {
 
 /** Yields the keys of a range, page by page. Each page shows the state at the time when it is read. */
 async function* listKeys(node: ServedNode, { from, to }: KeyRange): AsyncIterable<string> {
-  for (let next: string | null = from; next !== null; ) {
+  for (let next: string | null = from; next !== null;) {
     const range: KeyRange = { from: next, to };
     const page = await readInSlices(
       node,

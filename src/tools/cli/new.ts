@@ -25,7 +25,7 @@ const LANGUAGES: { readonly [name: string]: Language } = {
   ts: {
     source: 'node.ts',
     files: {
-      'package.json': json({ ...PACKAGE, devDependencies: { '@types/node': '^20' } }),
+      'package.json': json({ ...PACKAGE, devDependencies: { '@types/node': '^26' } }),
       'tsconfig.json': json({
         compilerOptions: { module: 'NodeNext', types: ['node'], strict: true, noEmit: true },
       }),
@@ -117,19 +117,19 @@ function createApp(directory: string): string {
         xstate: '~5.33.0',
       },
       devDependencies: {
-        '@types/node': '^20.19.0',
+        '@types/node': '^26.0.0',
         '@types/react': '^19.0.0',
         '@types/react-dom': '^19.0.0',
         '@vitejs/plugin-react': '^6.0.0',
-        concurrently: '^9.2.0',
-        typescript: '^5.9.0',
+        concurrently: '^10.0.0',
+        typescript: '^7.1.0',
         vite: '^8.0.0',
-        vitest: '^4.0.0',
+        vitest: '^5.0.0',
       },
     }),
     'tsconfig.json': json({
       compilerOptions: {
-        target: 'ES2023',
+        target: 'ES2025',
         module: 'ESNext',
         moduleResolution: 'bundler',
         jsx: 'react-jsx',

@@ -337,7 +337,7 @@ class HistoryFile {
       const { size } = fstatSync(descriptor);
       const stepBytes = process.stderr.isTTY ? MIB : Math.max(LARGE_BYTES, size / 10);
       const [buffer, decode] = [Buffer.alloc(MIB / 16), createDecoder({ stream: true })];
-      for (let read = 0, shown = 0; ; ) {
+      for (let read = 0, shown = 0; ;) {
         const length = this.#attempt(() => readSync(descriptor, buffer));
         if (length === 0) return;
         this.checkMemory(HEAP_SHARES.history);

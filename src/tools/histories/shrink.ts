@@ -79,9 +79,9 @@ function cutAfter(steps: readonly RegisterStep[], index: number): readonly Regis
 /** Removes ever smaller runs of steps, and repeats this until no single step can be removed. */
 function removeGreedily(steps: readonly RegisterStep[], checker: Checker): readonly RegisterStep[] {
   let core = steps;
-  for (let size = core.length >>> 1; size >= 1; ) {
+  for (let size = core.length >>> 1; size >= 1;) {
     const before = core.length;
-    for (let start = 0; start < core.length; ) {
+    for (let start = 0; start < core.length;) {
       const rest = withoutRun(core, start, size);
       if (rest.length < core.length && checker.isIllegal(rest)) core = rest;
       else start += size;

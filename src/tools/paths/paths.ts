@@ -158,7 +158,7 @@ function runChecked<M extends AnyStateMachine>(
     withInstalledGlobals(() => {
       const { first, step } = driver.start(input, fromState);
       const check = reference(input, first);
-      for (let event = choose(first.snapshot, 0); event !== undefined; ) {
+      for (let event = choose(first.snapshot, 0); event !== undefined;) {
         happened.push(event);
         const observed = step(event);
         check(observed);

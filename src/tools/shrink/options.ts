@@ -41,7 +41,7 @@ export class OptionShrinker {
     if (options.valueBytes > 0) this.#attempt({ ...this.best, valueBytes: 0 });
     // Many bugs of actors need no fault at all.
     if (options.actors !== undefined) this.#search({ ...this.best, timedFaults: [] }, 0);
-    for (let before: SimulationOptions | null = null; before !== this.best; ) {
+    for (let before: SimulationOptions | null = null; before !== this.best;) {
       before = this.best;
       const seconds = Math.ceil((this.#failedMs + SPARE_MS) / 100) / 10;
       if (seconds < this.best.seconds) this.#attempt({ ...this.best, seconds });

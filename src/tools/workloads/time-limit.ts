@@ -60,7 +60,7 @@ export class TimeLimit {
    * @param spentMs the part of it that has passed already
    */
   *wait(isDone = () => false, spentMs = 0): Waiting<void> {
-    for (let waitedMs = spentMs; waitedMs < this.ms && !isDone(); ) {
+    for (let waitedMs = spentMs; waitedMs < this.ms && !isDone();) {
       const untilMs = Math.min(this.ms, waitedMs + Math.max(this.#leastMs / 2, waitedMs / 4));
       yield { ms: untilMs - waitedMs, isDone };
       waitedMs = untilMs;

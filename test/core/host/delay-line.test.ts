@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
 import { DelayLine } from '../../../src/core/host/delay-line.ts';
 
@@ -9,8 +9,8 @@ afterEach(() => {
   vi.useRealTimers();
 });
 
-test('delivers each message when it is due, ordered by due time and then by send order', () => {
-  fc.assert(
+test('delivers each message when it is due, ordered by due time and then by send order', async () => {
+  await fc.assert(
     fc.property(fc.array(fc.tuple(fc.nat(20), fc.nat(5)), { maxLength: 60 }), (sends) => {
       const line = new DelayLine(() => performance.now());
       const startMs = performance.now();

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { createLineSplitter, type Line } from '../../../src/core/host/lines.ts';
 import { readCpuSeconds } from '../../support/cpu-time.ts';
@@ -28,8 +28,8 @@ const sizes = fc.array(fc.integer({ min: 1, max: 40 }), { minLength: 1, maxLengt
 const text = fc.string({ unit: 'grapheme', maxLength: 60 }).map((s) => s.replace(/[\r\n\u2028]/g, '·'));
 
 describe('splitting bytes into lines', () => {
-  it('returns the same lines for every division into chunks', () => {
-    fc.assert(
+  it('returns the same lines for every division into chunks', async () => {
+    await fc.assert(
       fc.property(
         fc.array(text),
         sizes,
@@ -49,9 +49,9 @@ describe('splitting bytes into lines', () => {
     );
   });
 
-  it('discards exactly the lines above the limit, with one warning each, for every division into chunks', () => {
+  it('discards exactly the lines above the limit, with one warning each, for every division into chunks', async () => {
     const lengths = fc.array(fc.integer({ min: 0, max: 90 }));
-    fc.assert(
+    await fc.assert(
       fc.property(lengths, fc.oneof(sizes, fc.constant([1000])), (list, cut) => {
         const lines = list.map((length, i) => String(i % 10).repeat(length));
         const { lines: found, warnings } = splitInto(

@@ -28,10 +28,7 @@ export function createLoaderFolder(): string {
     'load.mjs': PROGRAM,
   });
   buildSync({
-    entryPoints: {
-      'load-module': 'src/core/host/load-module.ts',
-      'import-hooks': 'src/core/host/loader/import-hooks.ts',
-    },
+    entryPoints: ['src/core/host/load-module.ts'],
     outdir: join(folder, 'loader/dist'),
     bundle: true,
     format: 'esm',
@@ -49,7 +46,7 @@ export async function loadInProcess(
 ): Promise<Record<string, unknown>> {
   const { stdout } = await promisify(execFile)(process.execPath, [...flags, 'load.mjs', ...names], {
     cwd: folder,
-    // The tests preload a module, and the loader would then always use hooks.
+    // The tests preload a module, which the loader would take for another loader.
     env: { ...process.env, NODE_OPTIONS: '', XDG_CACHE_HOME: join(folder, 'cache') },
   });
   return JSON.parse(stdout);

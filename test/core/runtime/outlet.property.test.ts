@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import type { MessageBody, RaftEffect } from '../../../machines/raft/events.ts';
 import { EffectRouter, type ReleasedEffect } from '../../../src/core/replica/raft/raft-core.ts';
@@ -86,8 +86,8 @@ const happenings = fc.array(
 );
 
 describe('the outlet', () => {
-  it('releases each effect once, as soon as the writes that it depends on are durable', () => {
-    fc.assert(
+  it('releases each effect once, as soon as the writes that it depends on are durable', async () => {
+    await fc.assert(
       fc.property(happenings, fc.boolean(), (list, isInstant) => {
         const disk = new LateDisk(isInstant);
         const released = new Map<string, number>();

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import type { AppendResponse, MessageBody, RaftEffect, RaftMessage } from '../../../machines/raft/events.ts';
 import { EffectRouter, type ReleasedEffect } from '../../../src/core/replica/raft/raft-core.ts';
@@ -289,9 +289,9 @@ describe('the disk', () => {
 describe('an effect that causes others', () => {
   it.each([false, true])(
     'is followed by earlier waiting effects first, then by those it causes (synchronous disk: %s)',
-    (isInstant) => {
+    async (isInstant) => {
       const step = fc.constantFrom('write', 'send', 'timer', 'turn', 'complete', 'echo');
-      fc.assert(
+      await fc.assert(
         fc.property(fc.array(step, { maxLength: 60 }), (steps) => {
           const disk = new LateDisk(isInstant);
           /** The number of later releases that cause another write and another message. */

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { catalogue } from '../../../machines/index.ts';
 import { raftMachine } from '../../../machines/raft/raft.machine.ts';
@@ -9,10 +9,10 @@ import { raftDomain } from '../../machines/models/raft.domain.ts';
 fc.configureGlobal({ seed: 11 });
 
 describe('the stepper', () => {
-  it('throws an error for an event that the chart does not declare, and names the declared ones', () => {
+  it('throws an error for an event that the chart does not declare, and names the declared ones', async () => {
     const stepper = createStepper(raftMachine);
     const { snapshot } = stepper.start({ id: 'n1', voters: ['n1'], seed: 1 });
-    fc.assert(
+    await fc.assert(
       fc.property(fc.string(), (type) => {
         fc.pre(!raftMachine.events.includes(type as (typeof raftMachine.events)[number]));
         expect(() => stepper.step(snapshot, { type } as never)).toThrow(
@@ -23,11 +23,11 @@ describe('the stepper', () => {
     for (const { machine } of catalogue) expect(() => createStepper(machine)).not.toThrow();
   });
 
-  it('is pure: a step does not change its snapshot, and can be repeated', () => {
+  it('is pure: a step does not change its snapshot, and can be repeated', async () => {
     const stepper = createStepper(raftMachine);
     const input = { id: 'n1', voters: ['n1', 'n2'], seed: 1 };
     const { events } = raftDomain({ maxTerm: 20, maxIndex: 10, maxRound: 5, speakers: ['n2'] }, [input]);
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(fc.nat(), { minLength: 60, maxLength: 60, size: 'max' }), (numbers) => {
         let { snapshot } = stepper.start(input);
         for (const number of numbers) {

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import type { Json } from '../../../machines/json.ts';
 import type { Checkpoint, StateItem } from '../../../machines/raft/types.ts';
@@ -48,7 +48,7 @@ function begun() {
 /** Reads a whole snapshot, and counts the items by value. */
 function shown(reader: SnapshotReader | null): { [value: string]: number } {
   const counts: { [value: string]: number } = {};
-  for (let after: string | null = null; reader !== null; ) {
+  for (let after: string | null = null; reader !== null;) {
     const chunk = reader.read(after, 500);
     for (const [, value] of chunk.items) counts[String(value)] = (counts[String(value)] ?? 0) + 1;
     after = chunk.next;
@@ -174,7 +174,7 @@ describe('a checkpoint that takes many commits', () => {
   });
 });
 
-it('each reader keeps its own version of every item, and no others', () => {
+it('each reader keeps its own version of every item, and no others', async () => {
   const name = fc.constantFrom('a', 'b', 'c');
   const command = fc.oneof(
     { weight: 2, arbitrary: fc.uniqueArray(fc.tuple(name, fc.boolean()), { selector: ([name]) => name }) },
@@ -221,7 +221,7 @@ it('each reader keeps its own version of every item, and no others', () => {
     finish(engine);
     expect([[...engine.keys('S', 'T')].length, disk.pinnedBytes]).toEqual([latest.size, 0]);
   });
-  fc.assert(property, { numRuns: 100 * MORE });
+  await fc.assert(property, { numRuns: 100 * MORE });
 });
 
 describe('a snapshot that is being sent', () => {

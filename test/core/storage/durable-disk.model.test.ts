@@ -1,5 +1,5 @@
 import { isDeepStrictEqual } from 'node:util';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import type { Entry } from '../../../machines/raft/events.ts';
 import type { Checkpoint, StateItem } from '../../../machines/raft/types.ts';
@@ -230,7 +230,7 @@ class Incarnations {
     const [open] = this.#readers.splice(n % Math.max(1, this.#readers.length), 1);
     if (open === undefined) return;
     const items: StateItem[] = [];
-    for (let after: string | null = null; ; ) {
+    for (let after: string | null = null; ;) {
       const chunk = open.reader.read(after, 1 + (n % 100));
       items.push(...chunk.items);
       after = chunk.next;
@@ -283,8 +283,8 @@ class Incarnations {
 }
 
 describe('a durable disk', () => {
-  it('recovers from any crash to the state before or after the current batch', () => {
-    fc.assert(
+  it('recovers from any crash to the state before or after the current batch', async () => {
+    await fc.assert(
       fc.property(fc.array(happening, { maxLength: 120 }), (happenings) => {
         const incarnations = new Incarnations();
         for (const { what, n, m } of happenings) incarnations.step(what, n, m);

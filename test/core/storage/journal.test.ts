@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it, vi } from 'vitest';
 import type { DiskCallback } from '../../../src/core/storage/draft.ts';
 import { type Frame, PAGE_BYTES, readFrames, serializeFrame } from '../../../src/core/storage/journal.ts';
@@ -69,8 +69,8 @@ function outcome(bytes: Uint8Array): number | StorageError {
 }
 
 describe('a journal', () => {
-  it('returns the batches that were written to it', () => {
-    fc.assert(
+  it('returns the batches that were written to it', async () => {
+    await fc.assert(
       fc.property(
         fc.array(fc.array(put, { maxLength: 8 }), { maxLength: 5 }),
         fc.nat(2 ** 40),

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import type { Json } from '../../../machines/json.ts';
 import { MAX_KEY_BYTES } from '../../../src/core/storage/engine.ts';
@@ -22,9 +22,9 @@ import { codePoint } from '../../support/code-point.ts';
 import { MORE } from '../../support/more.ts';
 
 describe('a record', () => {
-  it('is unchanged after it was written and read, for any JSON value', () => {
+  it('is unchanged after it was written and read, for any JSON value', async () => {
     const codec = new ChecksumCodec();
-    fc.assert(
+    await fc.assert(
       fc.property(fc.jsonValue(), fc.string({ unit: codePoint }), (json, text) => {
         const content = [JSON.parse(JSON.stringify(json)), text];
         expect(codec.decode('L1', codec.encode('L1', content))).toEqual(JSON.parse(JSON.stringify(content)));
@@ -32,7 +32,7 @@ describe('a record', () => {
     );
   });
 
-  it('stores long strings at any depth without size overhead', () => {
+  it('stores long strings at any depth without size overhead', async () => {
     const codec = new ChecksumCodec();
     const binary = Buffer.from(Array.from({ length: 2000 }, (_, i) => i)).toString('latin1');
     const texts = fc.constantFrom(
@@ -53,7 +53,7 @@ describe('a record', () => {
         fc.dictionary(texts, tie('value'), { maxKeys: 3 }),
       ),
     }));
-    fc.assert(
+    await fc.assert(
       fc.property(value, (given) => {
         const text = JSON.stringify(given);
         return JSON.stringify(codec.decode('L1', codec.encode('L1', JSON.parse(text)))) === text;
@@ -62,7 +62,7 @@ describe('a record', () => {
     expect(codec.encode('L1', [{ binary }]).length).toBeLessThan(binary.length + 40);
   });
 
-  it('has the bytes of log entries that were sent or received before, in any grouping', () => {
+  it('has the bytes of log entries that were sent or received before, in any grouping', async () => {
     const codec = new ChecksumCodec();
     const stringify = vi.spyOn(JSON, 'stringify');
     onTestFinished(() => stringify.mockRestore());
@@ -82,7 +82,7 @@ describe('a record', () => {
         [{}, ...batches.flat().slice(1)],
       ]);
     });
-    fc.assert(property);
+    await fc.assert(property);
   });
 
   it('is malformed if it lacks its last bytes', () => {
@@ -111,12 +111,12 @@ const name = fc.oneof(
 );
 
 describe('a key', () => {
-  it('sorts in the order of the numbers that it encodes', () => {
+  it('sorts in the order of the numbers that it encodes', async () => {
     const number = fc.oneof(
       fc.nat(300),
       fc.maxSafeNat().map((n) => n % 2 ** 49),
     );
-    fc.assert(
+    await fc.assert(
       fc.property(number, number, (a, b) => {
         expect(encodeNumber(a) < encodeNumber(b)).toBe(a < b);
         expect(batchOf(logKey(1, 1, a))).toBe(a);
@@ -126,8 +126,8 @@ describe('a key', () => {
     expect(() => encodeNumber(-1)).toThrow(RangeError);
   });
 
-  it('sorts in the code unit order of its name, and is unique for each name', () => {
-    fc.assert(
+  it('sorts in the code unit order of its name, and is unique for each name', async () => {
+    await fc.assert(
       fc.property(name, name, fc.nat(1e9), (a, b, batch) => {
         const [keyA, keyB] = [a, b].map((one) => itemKey(versionRange(STORE_TABLE, one), batch)) as [
           string,
@@ -143,8 +143,8 @@ describe('a key', () => {
     );
   });
 
-  it('contains only characters that the engine accepts', () => {
-    fc.assert(
+  it('contains only characters that the engine accepts', async () => {
+    await fc.assert(
       fc.property(name, fc.nat(1e9), (one, batch) => {
         expect(itemKey(versionRange(stateTable(batch), one), batch)).toMatch(/^[^\0\u0100-\uffff]+$/);
       }),
@@ -167,13 +167,13 @@ describe('a key', () => {
 });
 
 describe('the in-memory engine', () => {
-  it('behaves like a sorted map', () => {
+  it('behaves like a sorted map', async () => {
     const key = fc.integer({ min: 0, max: 999 }).map((n) => `k${n}`);
     const put = fc.tuple(
       key,
       fc.oneof({ weight: 3, arbitrary: fc.nat() }, { weight: 2, arbitrary: fc.constant(null) }),
     );
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(put, { maxLength: 1500, size: 'max' }), key, key, (puts, from, to) => {
         const engine = new MemoryEngine<number>();
         const map = new Map<string, number>();

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import type { Json } from '../../../machines/json.ts';
 import { membershipOf } from '../../../machines/raft/membership.ts';
@@ -12,7 +12,7 @@ const at = (index: number) => ({ index, term: 1, membership: membershipOf(['n1']
 /** Reads a whole snapshot in chunks of about this size. */
 function readAll(reader: SnapshotReader, maxBytes: number): StateItem[] {
   const all: StateItem[] = [];
-  for (let after: string | null = null; ; ) {
+  for (let after: string | null = null; ;) {
     const { items, next } = reader.read(after, maxBytes);
     expect(items.length > 0 || next === null).toBe(true);
     all.push(...items);
@@ -52,8 +52,8 @@ const step = fc.oneof(
 );
 
 describe('an in-memory disk', () => {
-  it('shows each reader the checkpoint that was current at its start, in order, whatever is written later', () => {
-    fc.assert(
+  it('shows each reader the checkpoint that was current at its start, in order, whatever is written later', async () => {
+    await fc.assert(
       fc.property(fc.array(step, { maxLength: 40 }), fc.integer({ min: 1, max: 200 }), (steps, maxBytes) => {
         const disk = new VolatileDisk();
         let state = new Map<string, Json>();

@@ -1,5 +1,5 @@
 import { range } from 'd3-array';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { append, compact, emptyLog, keepThrough } from '../../../machines/raft/log.ts';
 import { bounded, boundedFields } from '../../../src/core/trace/bound.ts';
@@ -8,8 +8,8 @@ import { bounded, boundedFields } from '../../../src/core/trace/bound.ts';
 const MAX_CHARACTERS = 200 * 500;
 
 describe('bounded', () => {
-  it('returns small values unchanged', () => {
-    fc.assert(
+  it('returns small values unchanged', async () => {
+    await fc.assert(
       fc.property(
         fc.dictionary(
           fc.string({ maxLength: 20 }),
@@ -25,8 +25,8 @@ describe('bounded', () => {
     );
   });
 
-  it('shortens any value, and returns valid JSON', () => {
-    fc.assert(
+  it('shortens any value, and returns valid JSON', async () => {
+    await fc.assert(
       fc.property(fc.anything({ maxDepth: 9, maxKeys: 60, withBigInt: true, withMap: true }), (value) => {
         const text = JSON.stringify(bounded(value));
         expect(text.length).toBeLessThan(MAX_CHARACTERS);

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
 import { TRACE_VERSION, type TraceRecord } from '../../../src/core/trace/format.ts';
 import { RunTrace } from '../../../src/core/trace/run-trace.ts';
@@ -24,8 +24,8 @@ function ordered() {
   return { order, records };
 }
 
-test('sorts slightly late records into place, keeps time monotonic, and loses none', () => {
-  fc.assert(
+test('sorts slightly late records into place, keeps time monotonic, and loses none', async () => {
+  await fc.assert(
     fc.property(fc.array(fc.tuple(fc.nat(30), fc.nat(200)), { maxLength: 60 }), (comings) => {
       const { order, records } = ordered();
       let nowMs = 0;

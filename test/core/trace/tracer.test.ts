@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { Subject } from 'rxjs';
 import { describe, expect, it, vi } from 'vitest';
 import { raftMachine } from '../../../machines/raft/raft.machine.ts';
@@ -52,8 +52,8 @@ describe('a tracer', () => {
     expect(third?.state).toEqual({ candidate: 'preVote' });
   });
 
-  it('lets a reader reconstruct every later context, whichever records are dropped', () => {
-    fc.assert(
+  it('lets a reader reconstruct every later context, whichever records are dropped', async () => {
+    await fc.assert(
       fc.property(
         fc.array(fc.constantFrom(...EVENTS), { maxLength: 30 }),
         fc.array(fc.boolean(), { maxLength: 40 }),

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { percentilesOf } from '../../../src/core/util/percentiles.ts';
 
@@ -9,8 +9,8 @@ test('a percentile is one of the values, at its rank', () => {
   expect(percentilesOf([])).toBeNull();
 });
 
-test('at least 95% of the values are at or below the 95th percentile, and fewer are below it', () => {
-  fc.assert(
+test('at least 95% of the values are at or below the 95th percentile, and fewer are below it', async () => {
+  await fc.assert(
     fc.property(fc.array(fc.float({ noNaN: true }), { minLength: 1 }), (values) => {
       const { p95 = Number.NaN } = percentilesOf(values) ?? {};
       expect(values).toContain(p95);

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { Tally } from '../../../src/core/util/tally.ts';
 
@@ -7,8 +7,8 @@ const moments = fc.array(fc.tuple(fc.constantFrom('a', '__proto__'), fc.nat({ ma
 });
 
 describe('a tally', () => {
-  it('has the same count for every time window as a direct count of the events, in any order', () => {
-    fc.assert(
+  it('has the same count for every time window as a direct count of the events, in any order', async () => {
+    await fc.assert(
       fc.property(moments, (all) => {
         const tally = new Tally();
         for (const [kind, timeMs] of all) tally.count(kind, timeMs);

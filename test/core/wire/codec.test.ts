@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import type { Json } from '../../../machines/json.ts';
 import type { WriteOperation } from '../../../machines/operations.ts';
@@ -45,8 +45,8 @@ describe('requests of clients', () => {
     expect(read(text)).toMatchObject({ request: { bytes: text.length + 4 } });
   });
 
-  it('preserves any JSON value', () => {
-    fc.assert(
+  it('preserves any JSON value', async () => {
+    await fc.assert(
       fc.property(fc.jsonValue({ depthSize: 'large' }), fc.jsonValue(), (key, value) => {
         const decoded = fromClient({ type: 'write', msg_id: 1, key, value });
         if (decoded.type !== 'request' || decoded.request.op.type !== 'write') throw new Error(decoded.type);
@@ -245,12 +245,12 @@ describe('lines that are not messages', () => {
     expect(fromText(`{"type":"echo","msg_id":1,"echo":${text}}`).type).toBe('echo.received');
   });
 
-  it('never throws for any text', () => {
-    fc.assert(fc.property(fc.string({ unit: codePoint }), (text) => void read(text)));
-    fc.assert(fc.property(fc.json(), (text) => void read(text)));
+  it('never throws for any text', async () => {
+    await fc.assert(fc.property(fc.string({ unit: codePoint }), (text) => void read(text)));
+    await fc.assert(fc.property(fc.json(), (text) => void read(text)));
   });
 
-  it('never throws for any text that resembles a message', () => {
+  it('never throws for any text that resembles a message', async () => {
     const types = [
       'init',
       'echo',
@@ -278,7 +278,7 @@ describe('lines that are not messages', () => {
       'node_ids',
     ];
     const body = fc.tuple(fc.constantFrom(...types), fc.dictionary(fc.constantFrom(...names), field));
-    fc.assert(fc.property(body, ([type, fields]) => void fromClient({ ...fields, type })));
+    await fc.assert(fc.property(body, ([type, fields]) => void fromClient({ ...fields, type })));
   });
 });
 

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { inexactField, inexactNumber } from '../../../src/core/wire/values.ts';
 
@@ -41,8 +41,8 @@ describe('numbers that a double cannot hold', () => {
     expect(inexactNumber(message(value))).toBeNull();
   });
 
-  it('agrees with exact arithmetic on integers', () => {
-    fc.assert(
+  it('agrees with exact arithmetic on integers', async () => {
+    await fc.assert(
       fc.property(fc.bigInt(-(2n ** 70n), 2n ** 70n), (integer) => {
         // An integer is exact if its double has the same shortest text.
         const exact = BigInt(Number(integer).toLocaleString('en', { useGrouping: false })) === integer;
@@ -51,8 +51,8 @@ describe('numbers that a double cannot hold', () => {
     );
   });
 
-  it('accepts every double as JSON writes it', () => {
-    fc.assert(
+  it('accepts every double as JSON writes it', async () => {
+    await fc.assert(
       fc.property(fc.double({ noNaN: true, noDefaultInfinity: true }), (double) => {
         expect(inexactNumber(message(JSON.stringify([double])))).toBeNull();
       }),

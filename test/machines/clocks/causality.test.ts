@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import * as hybrid from '../../../machines/clocks/hybrid.ts';
 import * as lamport from '../../../machines/clocks/lamport.ts';
@@ -83,8 +83,8 @@ const stampOf = ({ process, lamport: time }: Event): lamport.LamportStamp => ({
 });
 
 describe('clocks of processes that send messages, compared with the true causal order', () => {
-  it("Lamport's clock respects causality, and orders all other events, too", () => {
-    fc.assert(
+  it("Lamport's clock respects causality, and orders all other events, too", async () => {
+    await fc.assert(
       fc.property(PLANS, (plans) => {
         const wrong = wrongPairs(plans, (a, b, order) => {
           const side = Math.sign(lamport.compareStamps(stampOf(a), stampOf(b)));
@@ -96,8 +96,8 @@ describe('clocks of processes that send messages, compared with the true causal 
     );
   });
 
-  it('a hybrid clock respects causality when clocks jump, and stays between its own clock and the fastest one', () => {
-    fc.assert(
+  it('a hybrid clock respects causality when clocks jump, and stays between its own clock and the fastest one', async () => {
+    await fc.assert(
       fc.property(PLANS, (plans) => {
         const wrong = wrongPairs(
           plans,
@@ -114,8 +114,8 @@ describe('clocks of processes that send messages, compared with the true causal 
     );
   });
 
-  it('version vectors have exactly the causal order, without missed or false conflicts', () => {
-    fc.assert(
+  it('version vectors have exactly the causal order, without missed or false conflicts', async () => {
+    await fc.assert(
       fc.property(PLANS, (plans) => {
         expect(wrongPairs(plans, (a, b, order) => compare(a.vector, b.vector) !== order)).toEqual([]);
       }),

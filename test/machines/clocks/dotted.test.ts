@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import {
   contextOf,
@@ -50,8 +50,8 @@ function run(steps: readonly Step[]) {
 }
 
 describe('dotted version vector sets', () => {
-  it('contain exactly the writes that no other known write has seen, without missed or false conflicts', () => {
-    fc.assert(
+  it('contain exactly the writes that no other known write has seen, without missed or false conflicts', async () => {
+    await fc.assert(
       fc.property(STEPS, (steps) => {
         const { moments, pasts } = run(steps);
         for (const { set, known } of moments) {
@@ -65,8 +65,8 @@ describe('dotted version vector sets', () => {
     );
   });
 
-  it('have the same order as their causal histories', () => {
-    fc.assert(
+  it('have the same order as their causal histories', async () => {
+    await fc.assert(
       fc.property(STEPS, (steps) => {
         const { moments, pastOf } = run(steps);
         const pastsOfMoments = moments.map(({ known }) => pastOf(known));
@@ -87,8 +87,8 @@ describe('dotted version vector sets', () => {
     );
   });
 
-  it('sync commutatively, associatively and idempotently', () => {
-    fc.assert(
+  it('sync commutatively, associatively and idempotently', async () => {
+    await fc.assert(
       fc.property(STEPS, fc.tuple(fc.nat(), fc.nat(), fc.nat()), (steps, places) => {
         const { moments } = run(steps);
         const [a, b, c] = places.map((position) => moments[position % moments.length]?.set ?? []) as [

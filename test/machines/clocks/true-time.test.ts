@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import {
   commitTimestamp,
@@ -38,8 +38,8 @@ describe('a clock with a known error (Corbett et al. 2012)', () => {
   });
   const clocks = fc.array(fc.integer({ min: -7, max: 7 }), { minLength: 3, maxLength: 3 });
 
-  it('a write that starts after another is visible has a higher timestamp, for all clocks within the error', () => {
-    fc.assert(
+  it('a write that starts after another is visible has a higher timestamp, for all clocks within the error', async () => {
+    await fc.assert(
       fc.property(writes, clocks, (schedule, offsets) => {
         const last: (number | null)[] = [null, null, null];
         let trueMs = 1000;

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import {
   compare,
@@ -16,12 +16,12 @@ const ACTORS = ['', '__proto__', 'constructor', 'n1', '\ud800', '\udc00'];
 const vectors: fc.Arbitrary<VersionVector> = fc
   .array(fc.tuple(fc.constantFrom(...ACTORS), fc.integer({ min: 1, max: 3 })))
   .map((entries) => vectorOf(entries));
-const law = (property: fc.IPropertyWithHooks<[VersionVector, VersionVector, VersionVector]>) =>
+const law = (property: fc.Property<[VersionVector, VersionVector, VersionVector]>) =>
   fc.assert(property, { seed: 4 });
 
 describe('version vectors', () => {
-  it('join commutatively, associatively and idempotently, to the smallest vector that covers both', () => {
-    law(
+  it('join commutatively, associatively and idempotently, to the smallest vector that covers both', async () => {
+    await law(
       fc.property(vectors, vectors, vectors, (a, b, c) => {
         expect(join(a, b)).toEqual(join(b, a));
         expect(join(join(a, b), c)).toEqual(join(a, join(b, c)));
@@ -32,8 +32,8 @@ describe('version vectors', () => {
     );
   });
 
-  it('compare as a partial order', () => {
-    law(
+  it('compare as a partial order', async () => {
+    await law(
       fc.property(vectors, vectors, vectors, (a, b, c) => {
         const mirrored = { equal: 'equal', before: 'after', after: 'before', concurrent: 'concurrent' };
         expect(compare(b, a)).toBe(mirrored[compare(a, b)]);

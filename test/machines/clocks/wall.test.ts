@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { MAX_TIMESTAMP_SECONDS, nextTimestamp } from '../../../machines/clocks/wall.ts';
 
@@ -45,12 +45,12 @@ describe('timestamps from the wall clock', () => {
     expect(nextTimestamp(0, MAX_TIMESTAMP_SECONDS)).toBe(MAX_TIMESTAMP_SECONDS);
   });
 
-  it('always increase, whatever the clock does, and are never behind it', () => {
+  it('always increase, whatever the clock does, and are never behind it', async () => {
     const readings = fc.array(fc.double({ min: -1e12, max: 8e15, noNaN: true }), {
       minLength: 1,
       maxLength: 50,
     });
-    fc.assert(
+    await fc.assert(
       fc.property(readings, (readingsMs) => {
         let last: number | null = null;
         for (const nowMs of readingsMs) {

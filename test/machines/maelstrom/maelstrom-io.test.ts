@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { createActor } from 'xstate';
 import { createTestModel } from 'xstate/graph';
@@ -330,8 +330,8 @@ describe('the whole chart', () => {
     expect([...taken].sort()).toEqual(handled.sort());
   });
 
-  it('replies to every request with a msg_id exactly once, for any sequence of events', () => {
-    fc.assert(
+  it('replies to every request with a msg_id exactly once, for any sequence of events', async () => {
+    await fc.assert(
       fc.property(fc.array(fc.constantFrom(...EVENTS), { maxLength: 40 }), (events) => {
         const io = start();
         io.send(init);

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import type { AnyStateMachine, AnyStateNode, InputFrom, SnapshotFrom } from 'xstate';
 import { maelstromIoMachine } from '../../../machines/maelstrom/maelstrom-io.machine.ts';
@@ -188,9 +188,9 @@ function play(happenings: readonly Happening[], witness: Witness): void {
 }
 
 describe('the actors of a cluster', () => {
-  it('follow the references of their charts in every step, whatever faults occur', () => {
+  it('follow the references of their charts in every step, whatever faults occur', async () => {
     const visited = new Map<string, number>();
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(happening, { maxLength: 80, size: 'max' }), (happenings) => {
         const witness = new Witness();
         play(happenings, witness);

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import type { ClientRequest, MaelstromEffect, MaelstromEvent } from '../../../machines/maelstrom/events.ts';
 import { maelstromIoMachine } from '../../../machines/maelstrom/maelstrom-io.machine.ts';
@@ -202,7 +202,7 @@ describe('a node behind real pipes', () => {
         },
       };
       await fc.assert(
-        fc.asyncProperty(choices, (numbers) =>
+        fc.property(choices, (numbers) =>
           drive(takeWalk(staying, numbers, stage, () => () => {}).events as MaelstromEvent[]),
         ),
         { seed: 12, numRuns: 2 * MORE },

@@ -47,8 +47,8 @@ describe.each(MODELS)('the chart $chart', (model) => {
 
   it(
     'follows its reference on every path and on long random walks, which cover the whole chart',
-    () => {
-      const row = model.cover();
+    async () => {
+      const row = await model.cover();
       rows.push(row);
       expect(row.faults).toEqual([]);
     },
@@ -57,12 +57,12 @@ describe.each(MODELS)('the chart $chart', (model) => {
 
   it(
     'has no mutant that the tests miss (in a sample)',
-    () => {
+    async () => {
       expect(idleReasons([model])).toEqual([]);
       // This tests the tests. The gate does so for one small chart, because each mutant may be tried on every path.
       if (model.chart !== 'linear-register' && !SOAK) return;
       const every = Math.ceil(model.mutants().length / countMutants(model.chart));
-      const sample = verdicts([model], { every });
+      const sample = await verdicts([model], { every });
       const atFault = sample.filter(({ fault }) => fault !== null);
       expect(atFault, mutantsTable(sample)).toEqual([]);
     },

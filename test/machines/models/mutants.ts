@@ -22,25 +22,27 @@ export type MutantResult = Verdict & {
  * @param every tests only every so many-th mutant, for a sample
  * @param before is called before each mutant, to report progress
  */
-export function verdicts(
+export async function verdicts(
   models: readonly ChartTests[],
   {
     every = 1,
     before = () => {},
   }: { every?: number; before?: (chart: string, i: number, of: number) => void } = {},
-): MutantResult[] {
-  return models.flatMap((model) => {
+): Promise<MutantResult[]> {
+  const results: MutantResult[] = [];
+  for (const model of models) {
     const mutants = model.mutants().filter((_, i) => i % every === 0);
-    return mutants.map((mutant, i) => {
+    for (const [i, mutant] of mutants.entries()) {
       before(model.chart, i, mutants.length);
-      const verdict = mutant.check();
+      const verdict = await mutant.check();
       const reason = model.spared[mutant.name] ?? null;
       const isNoticed = verdict.objection !== null;
       const fault =
         isNoticed === (reason === null) ? null : isNoticed ? 'NOTICED, BUT LISTED' : 'NOT NOTICED';
-      return { ...verdict, reason, fault };
-    });
-  });
+      results.push({ ...verdict, reason, fault });
+    }
+  }
+  return results;
 }
 
 /** Returns the exceptions that name a mutant which no longer exists. */

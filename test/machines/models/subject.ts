@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import type { AnyMachineSnapshot, AnyStateMachine } from 'xstate';
 import {
   Coverage,
@@ -70,10 +70,10 @@ export type ChartTests = {
   /**
    * Runs every path and all random walks. @throws Error at the first wrong step, with the events before it
    */
-  cover(): Row & { readonly faults: readonly string[] };
-  mutants(): readonly { readonly name: string; check(): Verdict }[];
+  cover(): Promise<Row & { readonly faults: readonly string[] }>;
+  mutants(): readonly { readonly name: string; check(): Promise<Verdict> }[];
   /** The first error of another version of the chart on all walks and paths; null for none. */
-  objectionTo(changed: AnyStateMachine): string | null;
+  objectionTo(changed: AnyStateMachine): Promise<string | null>;
   /** Why some mutants need not be detected. */
   readonly spared: Reasons;
 };
@@ -85,9 +85,9 @@ export function chartTests<M extends AnyStateMachine>(subject: Subject<M>): Char
   const explored = once(() => worlds.map(({ model }) => pathsOf({ ...model, all: true })));
   const paths = once(() => explored().flatMap((world) => world.paths));
   // Random walks detect most mutants soonest, so they run first.
-  const all = once(() => [...sampleWalks(subject), ...paths()]);
-  const findObjection = (changed: M) =>
-    objectionTo(changed, all(), reference) ??
+  const all = once(async () => [...(await sampleWalks(subject)), ...paths()]);
+  const findObjection = async (changed: M) =>
+    objectionTo(changed, await all(), reference) ??
     alarms.map((alarm) => silence(changed, alarm)).find((text) => text !== null) ??
     null;
   return {
@@ -99,7 +99,7 @@ export function chartTests<M extends AnyStateMachine>(subject: Subject<M>): Char
       found: explored().map(({ states }) => states),
       expected: worlds.map(({ states }) => states),
     }),
-    cover: () => {
+    cover: async () => {
       const coverage = new Coverage(machine);
       const taken = SOAK || kindOf === undefined ? paths() : firstOfEach(paths(), kindOf);
       const stepperAlone = driverOf(machine);
@@ -118,7 +118,7 @@ export function chartTests<M extends AnyStateMachine>(subject: Subject<M>): Char
         const property = fc.property(choices(steps), (numbers) => {
           takeWalk(model, numbers, nextDriver(), reference);
         });
-        fc.assert(property, { seed, numRuns: count });
+        await fc.assert(property, { seed, numRuns: count });
       }
       // Short paths come first, because stock XState may still be needed.
       const others = taken
@@ -134,11 +134,11 @@ export function chartTests<M extends AnyStateMachine>(subject: Subject<M>): Char
     mutants: () => {
       return mutantsOf(machine).map((mutant) => ({
         name: mutant.name,
-        check: () => {
+        check: async () => {
           const isKnown = Object.hasOwn(equivalent, mutant.name);
           const objection =
-            findObjection(mutant.machine) ??
-            (isKnown ? objectionTo(mutant.machine, all(), snapshotFor(machine)) : null);
+            (await findObjection(mutant.machine)) ??
+            (isKnown ? objectionTo(mutant.machine, await all(), snapshotFor(machine)) : null);
           const { name, kind } = mutant;
           return { chart, mutant: name, kind, objection: objection?.split('\n')[0] ?? null };
         },
@@ -176,13 +176,17 @@ function silence<M extends AnyStateMachine>(machine: M, { input, events }: Path<
 }
 
 /** Returns the random walks of the original chart as paths, on which the mutants are tested, too. */
-function sampleWalks<M extends AnyStateMachine>({ walks, machine, reference }: Subject<M>): Path<M>[] {
+async function sampleWalks<M extends AnyStateMachine>({
+  walks,
+  machine,
+  reference,
+}: Subject<M>): Promise<Path<M>[]> {
   const stage = driverOf(machine);
-  return walks.flatMap(({ model, steps, seed, count }) =>
-    fc
-      .sample(choices(steps), { seed, numRuns: count })
-      .map((numbers) => takeWalk(model, numbers, stage, reference)),
-  );
+  const sampled: Path<M>[] = [];
+  for (const { model, steps, seed, count } of walks)
+    for (const numbers of await fc.sample(choices(steps), { seed, numRuns: count }))
+      sampled.push(takeWalk(model, numbers, stage, reference));
+  return sampled;
 }
 
 /**

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import type { Entry } from '../../../machines/raft/events.ts';
 import * as raftLog from '../../../machines/raft/log.ts';
@@ -59,8 +59,8 @@ function latest(history: readonly Lived[]): Lived {
 }
 
 describe('a log', () => {
-  it('has the same entries as an array, and older versions stay valid after later changes', () => {
-    fc.assert(
+  it('has the same entries as an array, and older versions stay valid after later changes', async () => {
+    await fc.assert(
       fc.property(histories, (history) => {
         for (const { log, model, base } of history) {
           expect(log.base).toEqual({ index: base, term: model[base - 1]?.term ?? 0 });
@@ -78,8 +78,8 @@ describe('a log', () => {
     );
   });
 
-  it('is the same when it is restored from its base and its entries', () => {
-    fc.assert(
+  it('is the same when it is restored from its base and its entries', async () => {
+    await fc.assert(
       fc.property(histories, (history) => {
         for (const { log, model, base } of history) {
           expect(raftLog.logOf(model.slice(base), log.base)).toEqual({
@@ -91,8 +91,8 @@ describe('a log', () => {
     );
   });
 
-  it('appending to two copies of one log changes neither the other copy nor the original', () => {
-    fc.assert(
+  it('appending to two copies of one log changes neither the other copy nor the original', async () => {
+    await fc.assert(
       fc.property(histories, change, change, (history, left, right) => {
         for (const { log, model, base } of history) {
           const branch = ({ keep, steps }: Change): Lived => {
@@ -111,8 +111,8 @@ describe('a log', () => {
     );
   });
 
-  it('returns slices, and throws an error for indices after its end or before its start', () => {
-    fc.assert(
+  it('returns slices, and throws an error for indices after its end or before its start', async () => {
+    await fc.assert(
       fc.property(histories, fc.integer({ min: 1, max: 20 }), fc.nat({ max: 20 }), (history, from, to) => {
         const { log, model, base } = latest(history);
         const outside = /lies within the log/;
@@ -131,8 +131,8 @@ describe('a log', () => {
     );
   });
 
-  it('finds the first and the last index of every term in its entries', () => {
-    fc.assert(
+  it('finds the first and the last index of every term in its entries', async () => {
+    await fc.assert(
       fc.property(histories, (history) => {
         for (const { log, model, base } of history) {
           for (let term = 1; term <= (model.at(-1)?.term ?? 0) + 2; term += 1) {
@@ -146,13 +146,13 @@ describe('a log', () => {
     );
   });
 
-  it('fills a message with as many entries as fit, and with at least one', () => {
+  it('fills a message with as many entries as fit, and with at least one', async () => {
     const limits = fc.record({
       from: fc.integer({ min: 1, max: 20 }),
       through: fc.nat({ max: 30 }),
       maxBytes: fc.nat({ max: 150 }),
     });
-    fc.assert(
+    await fc.assert(
       fc.property(histories, limits, (history, { from, through, maxBytes }) => {
         const { log, model, base } = latest(history);
         if (from > model.length || from <= base) return;
@@ -168,8 +168,8 @@ describe('a log', () => {
     );
   });
 
-  it('compares logs by the last term and then by length, as in section 5.4.1', () => {
-    fc.assert(
+  it('compares logs by the last term and then by length, as in section 5.4.1', async () => {
+    await fc.assert(
       fc.property(histories, histories, (left, right) => {
         const { model: mine, log } = latest(left);
         const { model: theirs } = latest(right);

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import type { Entry } from '../../../machines/raft/events.ts';
 import {
@@ -32,8 +32,8 @@ const most = (nodes: readonly string[], agreeing: readonly string[]) =>
   2 * nodes.filter((node) => agreeing.includes(node)).length > nodes.length;
 
 describe('a quorum', () => {
-  it('is more than half of the voters and, while the membership is joint, more than half of the outgoing voters', () => {
-    fc.assert(
+  it('is more than half of the voters and, while the membership is joint, more than half of the outgoing voters', async () => {
+    await fc.assert(
       fc.property(membership, some(0), (members, agreeing) => {
         const { voters, outgoing } = members;
         const expected = most(voters, agreeing) && (outgoing.length === 0 || most(outgoing, agreeing));
@@ -42,8 +42,8 @@ describe('a quorum', () => {
     );
   });
 
-  it('is lost exactly when the remaining nodes cannot form one', () => {
-    fc.assert(
+  it('is lost exactly when the remaining nodes cannot form one', async () => {
+    await fc.assert(
       fc.property(membership, some(0), (members, refusing) => {
         const isLeft = (node: string) => !refusing.includes(node);
         expect(isQuorumLost(members, (node) => refusing.includes(node))).toBe(!isQuorum(members, isLeft));
@@ -51,8 +51,8 @@ describe('a quorum', () => {
     );
   });
 
-  it('of a joint membership shares a node with every quorum of the old one and of the new one (4.3)', () => {
-    fc.assert(
+  it('of a joint membership shares a node with every quorum of the old one and of the new one (4.3)', async () => {
+    await fc.assert(
       fc.property(some(1), some(1), some(0), (voters, outgoing, nodes) => {
         fc.pre(isQuorum({ voters, outgoing, learners: [] }, (node) => nodes.includes(node)));
         // If a quorum of either membership had no node in common with these nodes, the remaining nodes would
@@ -65,9 +65,9 @@ describe('a quorum', () => {
     );
   });
 
-  it('determines the highest index that all its members have reached, and ignores learners', () => {
+  it('determines the highest index that all its members have reached, and ignores learners', async () => {
     const reached = fc.dictionary(fc.constantFrom(...NAMES), fc.nat({ max: 9 }));
-    fc.assert(
+    await fc.assert(
       fc.property(membership, reached, (members, numbers) => {
         const of = (node: string) => numbers[node] ?? 0;
         const highest = Array.from({ length: 10 }, (_, number) => number).findLast((number) =>
@@ -80,8 +80,8 @@ describe('a quorum', () => {
     );
   });
 
-  it('is a single node exactly when that node is the only voter', () => {
-    fc.assert(
+  it('is a single node exactly when that node is the only voter', async () => {
+    await fc.assert(
       fc.property(membership, fc.constantFrom(...NAMES), (members, node) => {
         expect(isSoleVoter(members, node)).toBe(
           isQuorum(members, (other) => other === node) &&
@@ -102,9 +102,9 @@ describe('the membership of a log', () => {
   });
   const entries = fc.array(fc.option(membership, { freq: 2 }), { maxLength: 6 });
 
-  it('is the latest one in the log, after any appends and truncations', () => {
+  it('is the latest one in the log, after any appends and truncations', async () => {
     const actions = fc.array(fc.tuple(fc.nat({ max: 20 }), entries), { maxLength: 8 });
-    fc.assert(
+    await fc.assert(
       fc.property(membership, actions, (first, steps) => {
         let log: Entry[] = [];
         let cluster = clusterAt('a', 0, first);

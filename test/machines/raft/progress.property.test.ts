@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import type { Progress } from '../../../machines/raft/context.ts';
 import type { AppendResponse, Entry } from '../../../machines/raft/events.ts';
@@ -63,7 +63,7 @@ function keepsOrder(before: Progress, after: Progress): void {
 }
 
 describe("a leader's record of a follower's replication progress", () => {
-  it('never decreases or exceeds what the follower has, even if responses are reordered or duplicated', () => {
+  it('never decreases or exceeds what the follower has, even if responses are reordered or duplicated', async () => {
     const script = pair.chain((logs) =>
       fc
         .array(fc.tuple(fc.nat({ max: logs.leader.length }), fc.nat({ max: 5 })), {
@@ -79,7 +79,7 @@ describe("a leader's record of a follower's replication progress", () => {
           return fc.tuple(fc.constant(logs), fc.constant(responses), shuffled);
         }),
     );
-    fc.assert(
+    await fc.assert(
       fc.property(script, ([{ agreement, leader }, responses, shuffled]) => {
         const learnAll = (list: readonly AppendResponse[]) => {
           let progress = { ...createProgress(leader), sentRound: 9 };
@@ -101,8 +101,8 @@ describe("a leader's record of a follower's replication progress", () => {
     );
   });
 
-  it('finds the last common entry with fewer probes than a linear search', () => {
-    fc.assert(
+  it('finds the last common entry with fewer probes than a linear search', async () => {
+    await fc.assert(
       fc.property(pair, (logs) => {
         let progress = createProgress(logs.leader);
         let probes = 0;
@@ -120,8 +120,8 @@ describe("a leader's record of a follower's replication progress", () => {
     );
   });
 
-  it('ignores a late response: the next index stays above the last matching one', () => {
-    fc.assert(
+  it('ignores a late response: the next index stays above the last matching one', async () => {
+    await fc.assert(
       fc.property(pair, fc.nat({ max: 12 }), fc.nat({ max: 12 }), (logs, index, claimed) => {
         const known = { ...createProgress(logs.leader), match: logs.agreement, next: logs.agreement + 1 };
         const prevIndex = Math.min(index, logs.leader.length);

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import type { ChangeMembersOperation } from '../../../machines/raft/admin.ts';
 import type { TimerName } from '../../../machines/raft/events.ts';
@@ -92,9 +92,9 @@ class Walk {
   }
 }
 
-it('a leader commits entries and confirms reads in the turn in which it learns of the quorum', () => {
+it('a leader commits entries and confirms reads in the turn in which it learns of the quorum', async () => {
   const seen = { joint: 0, learners: 0, alone: 0, rounds: 0, snapshots: 0 };
-  fc.assert(
+  await fc.assert(
     fc.property(fc.integer({ min: 1, max: 3 }), fc.nat(), (voters, seed) => {
       const walk = new Walk(voters, new Prng(seed));
       for (let i = 0; i < 300; i += 1) {

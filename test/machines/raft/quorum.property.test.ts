@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { isLost, majority, reachedByMajority } from '../../../machines/raft/quorum.ts';
 
@@ -25,8 +25,8 @@ describe('majorities', () => {
     }
   });
 
-  it('determine the highest number that more than half of the nodes have reached', () => {
-    fc.assert(
+  it('determine the highest number that more than half of the nodes have reached', async () => {
+    await fc.assert(
       fc.property(fc.array(fc.nat({ max: 12 }), { minLength: 1, maxLength: 9 }), (reached) => {
         const before = reached.slice();
         const held = (number: number) => reached.filter((one) => one >= number).length > reached.length / 2;

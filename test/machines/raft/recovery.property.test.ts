@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import type { RaftEffect } from '../../../machines/raft/events.ts';
 import { lastIndex } from '../../../machines/raft/log.ts';
@@ -157,11 +157,11 @@ class Run {
 
 it.each([[['a', 'b', 'c']], [['a', 'b', 'c', 'd', 'e']]])(
   'a leader of %j commits, confirms reads and keeps its quorum only through followers that count',
-  (voters) => {
+  async (voters) => {
     const property = fc.property(fc.array(command, { maxLength: 40, size: 'max' }), (commands) => {
       const run = new Run(voters);
       for (const command of commands) if (run.chart.state.startsWith('leader')) run.perform(command);
     });
-    fc.assert(property, { numRuns: 300 * MORE });
+    await fc.assert(property, { numRuns: 300 * MORE });
   },
 );

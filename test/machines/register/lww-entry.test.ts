@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import type { Json } from '../../../machines/json.ts';
 import { lwwRegisterMachine } from '../../../machines/register/lww.machine.ts';
@@ -57,8 +57,8 @@ describe('the order of entries', () => {
     expect(compareEntries(written(1, { b: 1, a: 2 }), written(1, { a: 2, b: 1 }))).toBe(0);
   });
 
-  it('is total, and only identical entries are equal', () => {
-    fc.assert(
+  it('is total, and only identical entries are equal', async () => {
+    await fc.assert(
       fc.property(entries, entries, entries, (a, b, c) => {
         expect(Math.sign(compareEntries(a, b))).toBe(0 - Math.sign(compareEntries(b, a)));
         expect(compareEntries(a, b) === 0).toBe(JSON.stringify(a) === JSON.stringify(b));
@@ -79,8 +79,8 @@ describe('the order of entries', () => {
 });
 
 describe('the last-writer-wins register', () => {
-  it('converges to the winning entry despite reordering and duplicates, and reports only changes', () => {
-    fc.assert(
+  it('converges to the winning entry despite reordering and duplicates, and reports only changes', async () => {
+    await fc.assert(
       fc.property(fc.array(entries, { maxLength: 8 }), (list) => {
         const strongest = [...list].sort(compareEntries).at(-1) ?? null;
         for (const order of [list, [...list].reverse(), [...list, ...list]]) {

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import type { VectorEntry, VersionVector } from '../../../machines/clocks/version-vector.ts';
 import { MAX_COUNT } from '../../../machines/register/owner.ts';
@@ -163,8 +163,8 @@ function eventsNamed(world: World): ReadonlyMap<EventId, readonly VectorEntry[]>
 }
 
 describe('invalid contexts in random schedules on three nodes', () => {
-  it('remove no later write, even if other clients read and send them again', () => {
-    fc.assert(
+  it('remove no later write, even if other clients read and send them again', async () => {
+    await fc.assert(
       fc.property(STEPS, (steps) => {
         let world = newWorld(3);
         /** All events under which a write was ever stored. */

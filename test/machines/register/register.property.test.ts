@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { ERROR } from '../../../machines/error-codes.ts';
 import type { Json } from '../../../machines/json.ts';
@@ -114,8 +114,8 @@ class Reference {
 }
 
 describe('the registers', () => {
-  it('behave like a map, and apply each request once, however often it is in the log', () => {
-    fc.assert(
+  it('behave like a map, and apply each request once, however often it is in the log', async () => {
+    await fc.assert(
       fc.property(entries, (log) => {
         const registers = createServerState();
         const reference = new Reference();
@@ -145,8 +145,8 @@ describe('the registers', () => {
     );
   });
 
-  it('are the same after a checkpoint, however many were taken', () => {
-    fc.assert(
+  it('are the same after a checkpoint, however many were taken', async () => {
+    await fc.assert(
       fc.property(entries, fc.integer({ min: 1, max: 7 }), (log, size) => {
         const registers = createServerState();
         let restored = createServerState();
@@ -170,8 +170,8 @@ describe('the registers', () => {
     );
   });
 
-  it('reach the same state however the log is split into batches', () => {
-    fc.assert(
+  it('reach the same state however the log is split into batches', async () => {
+    await fc.assert(
       fc.property(entries, fc.integer({ min: 1, max: 7 }), (log, size) => {
         const [whole, pieces] = [createServerState(), createServerState()];
         const results = whole.apply(1, log);

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { isOwn, ownActor } from '../../../machines/register/owner.ts';
 import { merge, NO_VERSIONS, type Versions } from '../../../machines/register/versions.ts';
@@ -54,8 +54,8 @@ function worldsOf(steps: readonly Step[], isServed = false): readonly World[] {
 }
 
 describe('the versions of a key on three nodes, in random schedules', () => {
-  it('are exactly the writes that no other write has replaced, compared with the true history', () => {
-    fc.assert(
+  it('are exactly the writes that no other write has replaced, compared with the true history', async () => {
+    await fc.assert(
       fc.property(ANYTHING, fc.boolean(), (steps, isServed) => {
         for (const world of worldsOf(steps, isServed)) expect(problems(world)).toEqual([]);
       }),
@@ -63,8 +63,8 @@ describe('the versions of a key on three nodes, in random schedules', () => {
     );
   });
 
-  it('merge commutatively, associatively and idempotently, and a merge without a change returns the same object', () => {
-    fc.assert(
+  it('merge commutatively, associatively and idempotently, and a merge without a change returns the same object', async () => {
+    await fc.assert(
       fc.property(
         ANYTHING,
         fc.tuple(fc.nat(), fc.nat(), fc.nat()),
@@ -84,8 +84,8 @@ describe('the versions of a key on three nodes, in random schedules', () => {
     );
   });
 
-  it('are identical after the same messages, in any order and with any repetitions', () => {
-    fc.assert(
+  it('are identical after the same messages, in any order and with any repetitions', async () => {
+    await fc.assert(
       fc.property(ANYTHING, fc.array(fc.nat(), { minLength: 60, maxLength: 60 }), (steps, order) => {
         const heard =
           worldsOf(steps)
@@ -103,8 +103,8 @@ describe('the versions of a key on three nodes, in random schedules', () => {
     );
   });
 
-  it('use at most one actor for each concurrent sibling of a node, and one for deletions', () => {
-    fc.assert(
+  it('use at most one actor for each concurrent sibling of a node, and one for deletions', async () => {
+    await fc.assert(
       fc.property(ANYTHING, (steps) => {
         const worlds = worldsOf(steps);
         const needed = new Map<string, number>();

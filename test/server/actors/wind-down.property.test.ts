@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import type { Source } from '../../../src/server/actors/model/sources.ts';
 import { isAwaited, type RunningPromise, WindDown } from '../../../src/server/actors/owner/wind-down.ts';
@@ -36,7 +36,7 @@ function holdsBack({ durations, running, leftMs, source }: Situation, actor = 'a
 
 const OPTIONS = { numRuns: 1000 * MORE };
 
-it('a call starts during a handover only if a long one keeps its part, and it can end in time', () => {
+it('a call starts during a handover only if a long one keeps its part, and it can end in time', async () => {
   const property = fc.property(situation, (given) => {
     expect(holdsBack(given, 'c'), 'an actor that stays').toBe(false);
     if (holdsBack(given)) return;
@@ -51,32 +51,32 @@ it('a call starts during a handover only if a long one keeps its part, and it ca
     expect(isAwaited(started, { timeoutMs: TIMEOUT_MS, leftMs: given.leftMs - ageMs })).toBe(true);
     if (lastMs !== undefined) expect(ageMs).toBeLessThan(Math.max(...ages));
   });
-  fc.assert(property, OPTIONS);
+  await fc.assert(property, OPTIONS);
 });
 
-it('a call that has ended does not decide whether another one starts', () => {
+it('a call that has ended does not decide whether another one starts', async () => {
   const property = fc.property(situation, (given) => {
     const running = given.running.filter(({ hasEnded }) => !hasEnded);
     expect(holdsBack(given)).toBe(holdsBack({ ...given, running }));
   });
-  fc.assert(property, OPTIONS);
+  await fc.assert(property, OPTIONS);
 });
 
-it('a quick call does not wait for a long one of its part', () => {
+it('a quick call does not wait for a long one of its part', async () => {
   const property = fc.property(situation, fc.nat(400), (given, quickMs) => {
     const long = { name: 'a', source: SOURCES[1]!, ageMs: 1000, hasEnded: false };
     const durations: Situation['durations'] = [[given.source, quickMs]];
     expect(holdsBack({ ...given, durations, running: [long, ...given.running], leftMs: 1000 })).toBe(false);
   });
-  fc.assert(property, OPTIONS);
+  await fc.assert(property, OPTIONS);
 });
 
-it('a handover waits for each call until its timeout, and for none beyond one and a half times that', () => {
+it('a handover waits for each call until its timeout, and for none beyond one and a half times that', async () => {
   const property = fc.property(promise, fc.nat(2 * TIMEOUT_MS), (running, passedMs) => {
     const awaits = isAwaited(running, { timeoutMs: TIMEOUT_MS, leftMs: TIMEOUT_MS - passedMs });
     if (passedMs < TIMEOUT_MS) expect(awaits).toBe(true);
     if (passedMs >= 1.5 * TIMEOUT_MS || (passedMs >= TIMEOUT_MS && running.ageMs >= TIMEOUT_MS))
       expect(awaits).toBe(false);
   });
-  fc.assert(property, OPTIONS);
+  await fc.assert(property, OPTIONS);
 });

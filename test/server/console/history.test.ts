@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { assign, createMachine } from 'xstate';
 import type { Json } from '../../../machines/json.ts';
@@ -179,9 +179,9 @@ it('counts an actor in all its states, and only an active one as waiting', () =>
   expect(['a', 'a.x.on', 'a.y.on'].map((path) => counts.get(path)?.total)).toEqual([5, 5, 3]);
 });
 
-it('has a URL for every type, id and state', () => {
+it('has a URL for every type, id and state', async () => {
   const text = fc.string({ unit: fc.constantFrom(...'a/?#%&=+ .ä\n'), minLength: 1 });
-  fc.assert(
+  await fc.assert(
     fc.property(text, text, (type, id) => {
       expect(placeOf(actorLink(type, id))).toEqual({ screen: 'actor', type, id });
       expect(placeOf(listLink(type, { state: id }))).toEqual({ screen: 'list', type, filter: { state: id } });

@@ -64,7 +64,7 @@ describe.runIf(SOAK).each(['Raft', ...(hasPostgres ? ['PostgreSQL'] : [])])(
     it('a mailbox holds 100,000 events, and a history 100,000 steps', async () => {
       const { ask, receiver } = await fillAndDrain(store, { steps: 100, count: 1000, length: 1 });
       const numbers: number[] = [];
-      for (let after: number | null = 0; after !== null; ) {
+      for (let after: number | null = 0; after !== null;) {
         const { body } = await ask('GET', `/actors/receiver/a/history?limit=1000&after=${after}`);
         expect(body.truncated).toBe(after === 0);
         for (const { event } of body.items) numbers.push(event.number);

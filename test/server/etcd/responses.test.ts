@@ -1,5 +1,5 @@
 import { create, toBinary } from '@bufbuild/protobuf';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { runToEnd } from '../../../src/core/util/sliced.ts';
 import { encodeResult, formatContent, formatKey } from '../../../src/server/etcd/responses.ts';
@@ -35,7 +35,7 @@ const header = fc.record({
   raftTerm: count.map(BigInt),
 });
 
-it('a response has the same bytes as with the generated code, for any numbers and values', () => {
+it('a response has the same bytes as with the generated code, for any numbers and values', async () => {
   const property = fc.property(header, fc.array(item), count, fc.boolean(), (header, items, count, more) => {
     const encoded = runToEnd(encodeResult(header, { type: 'get', revision: 1, items, count, hasMore: more }));
     const kvs = items.map((one) => ({
@@ -49,7 +49,7 @@ it('a response has the same bytes as with the generated code, for any numbers an
     const expected = create(RangeResponseSchema, { header, kvs, more, count: BigInt(count) });
     expect(encoded).toEqual(Buffer.from(toBinary(RangeResponseSchema, expected)));
   });
-  fc.assert(property);
+  await fc.assert(property);
 });
 
 it('large values of all encodings come back from the disk of a member as they were written', async () => {

@@ -1,6 +1,6 @@
 /** A large revision put every watch behind, and each then compared its range with every change in the history. */
 
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it, vi } from 'vitest';
 import { isInRange, type KeyRange, rangeOfKey, rangeOfPrefix } from '../../../machines/register/values.ts';
 import { StateItems } from '../../../src/core/replica/raft/state-items.ts';
@@ -80,10 +80,10 @@ it('a watch that starts in the past compares its range with few other keys', () 
   expect(readStart.mock.calls.length).toBeLessThan(JOB_KEYS.length / 10);
 });
 
-it('a watch that starts in the past gets exactly the changes of its range, in order', () => {
+it('a watch that starts in the past gets exactly the changes of its range, in order', async () => {
   const key = fc.string({ unit: fc.constantFrom('a', 'b', '\0'), minLength: 1, maxLength: 2 });
   const range = fc.oneof(fc.record({ from: key, to: fc.option(key) }), key.map(rangeOfKey));
-  fc.assert(
+  await fc.assert(
     fc.property(
       fc.array(key, { minLength: 30, maxLength: 40 }),
       range,

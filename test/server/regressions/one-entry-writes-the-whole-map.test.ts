@@ -1,7 +1,7 @@
 // Maps, sets and instances were stored a second time, in a text that numbered all of their values, and dates in a list of
 // paths. One changed item shifted those, so a step wrote all of it. The conformance suite repeats this file.
 import { randomUUID } from 'node:crypto';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { type AnyStateMachine, assign, createActor, createMachine } from 'xstate';
 import { plainText } from '../../../src/client/wire/rich-json.ts';
@@ -117,7 +117,7 @@ it('random contexts stay as in XState across restarts, exports and imports', asy
   const { client, ask, restart } = await ownNodes({ keeper });
   const stock = createActor(keeper).start();
   let id = 0;
-  for (const [step, recipe] of fc.sample(recipes, { seed: MORE, numRuns: 24 * MORE }).entries()) {
+  for (const [step, recipe] of (await fc.sample(recipes, { seed: MORE, numRuns: 24 * MORE })).entries()) {
     stock.send({ type: 'ADD', recipe });
     const { body } = await ask('POST', `/actors/keeper/${id}`, { type: 'ADD', recipe });
     expect(body.context, `step ${step}`).toEqual(JSON.parse(plainText(stock.getSnapshot().context)));

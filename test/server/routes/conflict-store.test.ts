@@ -262,7 +262,7 @@ describe.each(['lww', 'vv'] as const)('in mode %s', (mode) => {
     const [, deleted] = await Promise.all(paths.map((path) => ask(node, `PUT ${path}`, 1)));
     await ask(node, 'DELETE /kv/p/0', undefined, deleted && mode === 'vv' ? withContext(deleted) : {});
     const listed: string[] = [];
-    for (let after: unknown = ''; after !== null; ) {
+    for (let after: unknown = ''; after !== null;) {
       const { body } = await ask(node, `GET /kv?prefix=p/&limit=3&after=${encodeURIComponent(`${after}`)}`);
       listed.push(...(body.items as { key: string }[]).map(({ key }) => key));
       after = body.next;

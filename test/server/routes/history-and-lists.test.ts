@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { firstValueFrom, take, toArray } from 'rxjs';
 import { expect, it } from 'vitest';
 import { assign, createMachine, emit, sendTo } from 'xstate';
@@ -103,7 +103,7 @@ it('distinguishes unusual ids in histories, repairs and lists', async () => {
   const path = `/actors/${encodeURIComponent(type)}`;
   for (const query of ['', '&status=paused', '&olderThan=0']) {
     const listed: string[] = [];
-    for (let after = ''; after !== null; ) {
+    for (let after = ''; after !== null;) {
       const { body } = await ask('GET', `${path}?limit=1${query}&after=${encodeURIComponent(after)}`);
       listed.push(body.items[0].id);
       after = body.next;
@@ -225,7 +225,7 @@ it('lists and counts what a read of each actor shows, after random operations', 
       .filter(({ index }) => index !== undefined)
       .map((one) => ({ ...one, version: stored.get(one.id), fields: {} }));
   };
-  const property = fc.asyncProperty(operations, fc.array(filters, { minLength: 6 }), async (some, asked) => {
+  const property = fc.property(operations, fc.array(filters, { minLength: 6 }), async (some, asked) => {
     await Promise.all(
       some.map(([id, [method, path, body]]) => ask(method, `/actors/light/${id}${path}`, body)),
     );

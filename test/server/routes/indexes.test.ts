@@ -1,5 +1,5 @@
 import { join } from 'node:path';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { assign, createMachine, fromCallback, fromPromise } from 'xstate';
 import { ActorTypes } from '../../../src/server/actors/model/actor-types.ts';
@@ -59,7 +59,7 @@ it('finds what a scan of all actors finds, after any steps, in pages and with ot
     fc.constantFrom('delete' as const, 'pause' as const, 'resume' as const),
   );
   const filter = fc.constantFrom({}, { state: 'paid' }, { status: 'active' as const }, { olderThan: 0 });
-  const property = fc.asyncProperty(
+  const property = fc.property(
     fc.array(fc.tuple(id, action), { minLength: 8 }),
     filter,
     async (calls, more) => {

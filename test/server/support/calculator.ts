@@ -16,7 +16,7 @@ function withDigits(count: number, run: () => void): void {
 
 function compute(cpuMs: number): void {
   const before = process.cpuUsage();
-  for (let used = process.cpuUsage(before); used.user + used.system < 1000 * cpuMs; )
+  for (let used = process.cpuUsage(before); used.user + used.system < 1000 * cpuMs;)
     used = process.cpuUsage(before);
 }
 

@@ -18,7 +18,7 @@ export const account = createMachine({
 function spin(): void {
   // It holds the thread like a busy loop, but needs little CPU time.
   const cell = new Int32Array(new SharedArrayBuffer(4));
-  for (const end = process.uptime() + 60; process.uptime() < end; ) Atomics.wait(cell, 0, 0, 5);
+  for (const end = process.uptime() + 60; process.uptime() < end;) Atomics.wait(cell, 0, 0, 5);
 }
 
 const after = (ms: number) => new Promise((resolve) => setTimeout(resolve, ms));

@@ -42,7 +42,7 @@ function rejectFatally(): void {
 
 /** Misuses the executor's channels to its node, and then fails in an ordinary way. */
 async function meddle(): Promise<void> {
-  process.disconnect();
+  process.disconnect!();
   for (const fd of [WATCHDOG_FD, NOTES_FD, PINGS_FD]) writeSync(fd, '{ no JSON\n5\n');
   await sleep(20);
   throw new Error('it has meddled');

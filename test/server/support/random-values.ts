@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { define } from '../../../src/core/util/containers.ts';
 import type { StoredClass } from '../../../src/server/actors/model/values.ts';
 

@@ -1,5 +1,5 @@
 import type { Socket } from 'node:net';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { afterEach, expect, it } from 'vitest';
 import { LARGE_BYTES } from '../../../src/server/transport/peer-transport.ts';
 import { MORE } from '../../support/more.ts';
@@ -28,7 +28,7 @@ it('whichever bits flip, also in handshakes, no changed message arrives and the 
   const flips = fc.array(fc.record({ skipped: fc.nat(2), bit: fc.nat() }), { minLength: 4, maxLength: 6 });
   const small = JSON.stringify({ order: 'pay 100' });
   const large = 'x'.repeat(LARGE_BYTES + 1);
-  const property = fc.asyncProperty(flips, async (given) => {
+  const property = fc.property(flips, async (given) => {
     const pending = given.map((flip) => ({ ...flip }));
     const { n1, n2 } = await openPair((chunk) => {
       if (pending[0] === undefined || pending[0].skipped-- > 0) return;
@@ -44,7 +44,7 @@ it('whichever bits flip, also in handshakes, no changed message arrives and the 
     expect(n2.from('n1').filter((text) => text !== small && text !== large)).toHaveLength(0);
     expect(n2.peers()).toMatchObject([{ id: 'n1', address: n1.address }]);
   });
-  await fc.assert(property.afterEach(closeAll), { numRuns: 4 * MORE, endOnFailure: true });
+  await fc.assert(property, { plugins: [fc.afterEach(closeAll)], numRuns: 4 * MORE, endOnFailure: true });
 });
 
 it.each([

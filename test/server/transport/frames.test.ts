@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { FrameReader, toFrame } from '../../../src/server/transport/frames.ts';
 
@@ -21,17 +21,17 @@ function read(stream: Buffer, chunkBytes: number) {
   return { reader, received };
 }
 
-it('frames arrive unchanged and in order, wherever the stream is cut', () => {
+it('frames arrive unchanged and in order, wherever the stream is cut', async () => {
   const property = fc.property(frames, chunkSizes, (sent, chunkBytes) => {
     const stream = Buffer.concat(sent.map(({ kind, payload }) => toFrame(kind, payload)));
     const { reader, received } = read(stream, chunkBytes);
     expect(received).toEqual(sent.map(({ kind, payload }) => ({ kind, payload: Buffer.from(payload) })));
     expect([reader.isWithinFrame, reader.fault]).toEqual([false, null]);
   });
-  fc.assert(property);
+  await fc.assert(property);
 });
 
-it('any flipped bit ends the stream at its frame, without waiting for further bytes', () => {
+it('any flipped bit ends the stream at its frame, without waiting for further bytes', async () => {
   const property = fc.property(frames, chunkSizes, (sent, chunkBytes) => {
     const encoded = sent.map(({ kind, payload }) => toFrame(kind, payload));
     for (const [position, frame] of encoded.entries()) {
@@ -46,7 +46,7 @@ it('any flipped bit ends the stream at its frame, without waiting for further by
       }
     }
   });
-  fc.assert(property, { numRuns: 20 });
+  await fc.assert(property, { numRuns: 20 });
 });
 
 it('a frame above the limit is refused as soon as its length is known', () => {

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import type { TextDelta } from '../../../src/server/wire/actor-changes.ts';
 import {
@@ -13,8 +13,8 @@ import { editText, textEdit } from '../../support/text-edits.ts';
 
 const START = editText('', { kind: 'replace', at: 0, length: 3000, seed: 1 });
 
-it('a delta rebuilds its text, a composed one does so from the first text, and neither splits a surrogate pair', () => {
-  fc.assert(
+it('a delta rebuilds its text, a composed one does so from the first text, and neither splits a surrogate pair', async () => {
+  await fc.assert(
     fc.property(fc.array(fc.array(textEdit, { maxLength: 3 })), (steps) => {
       let [base, before] = [START, START];
       let composed: TextDelta | null = null;

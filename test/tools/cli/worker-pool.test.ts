@@ -1,10 +1,10 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { inOrder } from '../../../src/tools/cli/worker-pool.ts';
 
-test('results come in the order of the tasks, and a task starts only after the result `ahead` places before it', () =>
-  fc.assert(
-    fc.asyncProperty(
+test('results come in the order of the tasks, and a task starts only after the result `ahead` places before it', async () =>
+  await fc.assert(
+    fc.property(
       fc.scheduler(),
       fc.nat(20),
       fc.integer({ min: 1, max: 8 }),

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { Prng } from '../../../src/core/util/prng.ts';
 import type { FaultyCluster } from '../../../src/tools/faults/fault.ts';
@@ -86,9 +86,9 @@ it('the first partition of real processes always splits the cluster; later ones 
 });
 
 describe('the active periods of a fault in real processes', () => {
-  it('do not overlap, and the first ends well before the load does', () => {
+  it('do not overlap, and the first ends well before the load does', async () => {
     const ms = fc.integer({ min: 100, max: 200_000 });
-    fc.assert(
+    await fc.assert(
       fc.property(ms, ms, fc.nat(5), fc.nat(), (loadMs, intervalMs, index, seed) => {
         const turns = turnsOf({ loadMs, intervalMs }, index, new Prng(seed));
         const edges = [0, ...turns.flatMap(({ fromMs, toMs }) => [fromMs, toMs ?? loadMs])];

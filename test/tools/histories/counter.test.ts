@@ -1,9 +1,9 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { checkCounter } from '../../../src/tools/histories/index.ts';
 import { Recorder } from './recorder.ts';
 
-it('accepts exactly the sums of all acknowledged adds and any unknown ones', () => {
+it('accepts exactly the sums of all acknowledged adds and any unknown ones', async () => {
   const add = fc.tuple(fc.integer({ min: -5, max: 4 }), fc.constantFrom('ok', 'fail', 'info'));
   const agrees = fc.property(
     fc.array(add, { maxLength: 8 }),
@@ -20,5 +20,5 @@ it('accepts exactly the sums of all acknowledged adds and any unknown ones', () 
       expect(checkCounter(recorder.events).verdict).toBe(sums.includes(count) ? 'ok' : 'illegal');
     },
   );
-  fc.assert(agrees, { numRuns: 1000 });
+  await fc.assert(agrees, { numRuns: 1000 });
 });

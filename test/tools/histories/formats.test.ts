@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { HistoryError, type Json, parseHistory, readHistory } from '../../../src/tools/histories/index.ts';
 import { MORE, SOAK } from '../../support/more.ts';
@@ -87,7 +87,7 @@ describe('the layout of a file does not matter:', () => {
 
   it(
     'a corrupt text gives events or an error with a line, however it is cut',
-    () => {
+    async () => {
       const outcomeOf = (chunks: readonly string[]) => {
         try {
           return [...readHistory(chunks)];
@@ -98,7 +98,7 @@ describe('the layout of a file does not matter:', () => {
         }
       };
       const corruption = fc.string({ unit: fc.constantFrom(...'{}[]()"\\;#_:N1a \n'), maxLength: 3 });
-      fc.assert(
+      await fc.assert(
         fc.property(
           fc.constantFrom(...texts),
           fc.nat(150),

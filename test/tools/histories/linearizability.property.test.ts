@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import type { HistoryEvent, Json } from '../../../src/tools/histories/index.ts';
 import {
@@ -58,7 +58,7 @@ const withOwnProcesses = (events: readonly HistoryEvent[]): HistoryEvent[] => {
   });
 };
 
-test('the verdict for a small history is the same as that of trying every order', () => {
+test('the verdict for a small history is the same as that of trying every order', async () => {
   const seen = { ok: 0, illegal: 0, unknown: 0 };
   const property = fc.property(small, fc.integer(), fc.boolean(), (options, mutation, mutated) => {
     const events = simulateRegisters({ ...options, keys: ['x'] });
@@ -71,12 +71,12 @@ test('the verdict for a small history is the same as that of trying every order'
     seen[verdict] += 1;
     if (!mutated) expect(expected).toBe('ok');
   });
-  fc.assert(property, { seed: SEED, numRuns: 1000 * MORE });
+  await fc.assert(property, { seed: SEED, numRuns: 1000 * MORE });
   expect(seen.ok).toBeGreaterThan(250);
   expect(seen.illegal).toBeGreaterThan(125);
 });
 
-test('with ignoresCasCodes, a history is legal if it is so with some choice of the errors of refused cas', () => {
+test('with ignoresCasCodes, a history is legal if it is so with some choice of the errors of refused cas', async () => {
   let excused = 0;
   const isRefused = ({ f, error }: HistoryEvent) =>
     f === 'cas' && (error === KEY_DOES_NOT_EXIST || error === PRECONDITION_FAILED);
@@ -95,11 +95,11 @@ test('with ignoresCasCodes, a history is legal if it is so with some choice of t
     expect(checkLinearizability(events, { ignoresCasCodes: true }).verdict !== 'illegal').toBe(isLegal);
     if (isLegal && !isLinearizableByTrial(events)) excused += 1;
   });
-  fc.assert(property, { seed: SEED, numRuns: 1500 * MORE });
+  await fc.assert(property, { seed: SEED, numRuns: 1500 * MORE });
   expect(excused).toBeGreaterThan(18);
 });
 
-test('the smallest contradiction is still a contradiction without the other operations', () => {
+test('the smallest contradiction is still a contradiction without the other operations', async () => {
   let illegal = 0;
   const property = fc.property(small, fc.integer(), (options, mutation) => {
     const events = withOwnProcesses(mutate(simulateRegisters({ ...options, keys: ['x'] }), mutation));
@@ -109,11 +109,11 @@ test('the smallest contradiction is still a contradiction without the other oper
     const kept = new Set(core.flatMap(({ invocation, completion }) => [invocation, completion]));
     expect(isLinearizableByTrial(events.filter((event) => kept.has(event)))).toBe(false);
   });
-  fc.assert(property, { seed: SEED, numRuns: 1000 * MORE });
+  await fc.assert(property, { seed: SEED, numRuns: 1000 * MORE });
   expect(illegal).toBeGreaterThan(165);
 });
 
-test('an explanation shows a longest order, and blames only the operations that cannot follow it', () => {
+test('an explanation shows a longest order, and blames only the operations that cannot follow it', async () => {
   let illegal = 0;
   const property = fc.property(small, fc.integer(), (options, mutation) => {
     const events = withOwnProcesses(mutate(simulateRegisters({ ...options, keys: ['x'] }), mutation));
@@ -130,11 +130,11 @@ test('an explanation shows a longest order, and blames only the operations that 
       violation.stuck.map(({ invocation }) => invocation.index),
     );
   });
-  fc.assert(property, { seed: SEED, numRuns: 3000 * MORE });
+  await fc.assert(property, { seed: SEED, numRuns: 3000 * MORE });
   expect(illegal).toBeGreaterThan(500);
 });
 
-test('a large history of atomic registers has the verdict "ok"', () => {
+test('a large history of atomic registers has the verdict "ok"', async () => {
   const options = fc.record({
     seed: fc.integer(),
     processes: fc.integer({ min: 2, max: 20 }),
@@ -148,7 +148,7 @@ test('a large history of atomic registers has the verdict "ok"', () => {
     expect(result.verdict, result.reason).toBe('ok');
     expect(result.keys.length).toBe(keys.length);
   });
-  fc.assert(property, { seed: SEED, numRuns: SOAK ? 15 * MORE : 5 });
+  await fc.assert(property, { seed: SEED, numRuns: SOAK ? 15 * MORE : 5 });
 });
 
 test('the checker handles ten thousand operations of twenty processes, and finds one wrong result among them', () => {

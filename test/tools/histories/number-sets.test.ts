@@ -1,10 +1,10 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { NumberSets } from '../../../src/tools/histories/number-sets.ts';
 
 test.each([1, 16, 17, 5000])(
   'sets of numbers below %i have the same id exactly if they are equal',
-  (limit) => {
+  async (limit) => {
     const sets = new NumberSets(limit);
     const idOf = (members: readonly number[]) => members.reduce((set, member) => sets.add(set, member), 0);
     const known = new Map<number, string>();
@@ -15,6 +15,6 @@ test.each([1, 16, 17, 5000])(
       expect(known.get(id) ?? sorted.join()).toBe(sorted.join());
       known.set(id, sorted.join());
     });
-    fc.assert(property, { seed: 1, numRuns: 300 });
+    await fc.assert(property, { seed: 1, numRuns: 300 });
   },
 );

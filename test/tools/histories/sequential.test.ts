@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { Prng } from '../../../src/core/util/prng.ts';
 import type { HistoryEvent, Json } from '../../../src/tools/histories/history.ts';
@@ -57,7 +57,7 @@ function generate(seed: number, shape: Shape, model = QUEUE): HistoryEvent[] {
   };
   const open = new Map<number, { invocation: HistoryEvent; result?: Result | undefined }>();
   let state = QUEUE.initial;
-  for (let begun = 0; begun < shape.operations; ) {
+  for (let begun = 0; begun < shape.operations;) {
     const client = prng.below(shape.clients);
     const call = open.get(client);
     if (call === undefined) {
@@ -114,9 +114,9 @@ function countLongest(
 it.each([
   ['ignores', QUEUE],
   ['reads', PERSONAL_QUEUE],
-])('agrees with a search through all orders if the model %s the clients', (_, model) => {
+])('agrees with a search through all orders if the model %s the clients', async (_, model) => {
   const verdicts = { ok: 0, illegal: 0, unknown: 0 };
-  fc.assert(
+  await fc.assert(
     fc.property(fc.nat(), fc.integer({ min: 1, max: 4 }), (seed, clients) => {
       const events = generate(
         seed,

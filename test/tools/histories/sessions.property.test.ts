@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import type { Json } from '../../../src/tools/histories/index.ts';
 import {
@@ -26,8 +26,8 @@ const logs: fc.Arbitrary<LogOptions> = fc.record({
   fail: fc.constantFrom(0, 0.1),
 });
 
-test('a correct log has no violations', () => {
-  fc.assert(
+test('a correct log has no violations', async () => {
+  await fc.assert(
     fc.property(logs, (options) => {
       const events = simulateLog(options);
       const sessions = checkSessions(events);

@@ -40,12 +40,12 @@ function twoWrites(firstErrorMs: number, secondErrorMs: number, gapMs: number): 
 const uncertainty = fc.integer({ min: 0, max: 300 });
 
 describe('commit-wait, compared with the true time', () => {
-  it('gives a write that begins after an acknowledgement the higher timestamp, while clocks are within their uncertainty', () => {
+  it('gives a write that begins after an acknowledgement the higher timestamp, while clocks are within their uncertainty', async () => {
     const within = uncertainty.chain((ms) => {
       const error = fc.integer({ min: -ms, max: ms });
       return fc.tuple(fc.constant(ms), fc.tuple(error, error, error), histories);
     });
-    fc.assert(
+    await fc.assert(
       fc.property(within, ([ms, errors, script]) => {
         const skewMs = Object.fromEntries(NODES.map((node, i) => [node, errors[i]!]));
         const story = tell({ ...script, skewMs }, commitWaitStrategy, settings(ms));
@@ -64,8 +64,8 @@ describe('commit-wait, compared with the true time', () => {
     );
   });
 
-  it('fails as soon as the clocks exceed their uncertainty, and not before', () => {
-    fc.assert(
+  it('fails as soon as the clocks exceed their uncertainty, and not before', async () => {
+    await fc.assert(
       fc.property(uncertainty, (ms) => {
         const inversions = (errorMs: number) =>
           inversionsIn(tell(twoWrites(errorMs, -errorMs, 0), commitWaitStrategy, settings(ms)));
@@ -76,8 +76,8 @@ describe('commit-wait, compared with the true time', () => {
     );
   });
 
-  it('makes no write visible before its acknowledgement', () => {
-    fc.assert(
+  it('makes no write visible before its acknowledgement', async () => {
+    await fc.assert(
       fc.property(histories, uncertainty, (script, ms) => {
         const acked = new Set<string>();
         for (const { action, versions } of tell(script, commitWaitStrategy, settings(ms)).events) {

@@ -26,20 +26,23 @@ function outcome(name: string, script: Script) {
 }
 
 describe('in random histories', () => {
-  it.each(EXACT)('dependent writes leave one version, and concurrent writes are siblings: %s', (name) => {
-    fc.assert(
-      fc.property(histories, (script) => {
-        const { shown, left, story } = outcome(name, script);
-        expect(shown).toEqual(left);
-        expect(story.converged).toBe(true);
-        expect(story.anomalies).toEqual({ lost: [], falseSiblings: [] });
-      }),
-      { seed: 11, numRuns: 100 * MORE },
-    );
-  });
+  it.each(EXACT)(
+    'dependent writes leave one version, and concurrent writes are siblings: %s',
+    async (name) => {
+      await fc.assert(
+        fc.property(histories, (script) => {
+          const { shown, left, story } = outcome(name, script);
+          expect(shown).toEqual(left);
+          expect(story.converged).toBe(true);
+          expect(story.anomalies).toEqual({ lost: [], falseSiblings: [] });
+        }),
+        { seed: 11, numRuns: 100 * MORE },
+      );
+    },
+  );
 
-  it('no write is lost with any strategy that keeps siblings, if the clocks are right', () => {
-    fc.assert(
+  it('no write is lost with any strategy that keeps siblings, if the clocks are right', async () => {
+    await fc.assert(
       fc.property(histories, fc.constantFrom('pruned', 'server-vectors'), (script, name) => {
         const { shown, left, story } = outcome(name, script);
         expect(shown).toEqual(expect.arrayContaining(left));
@@ -49,9 +52,9 @@ describe('in random histories', () => {
     );
   });
 
-  it('strategies without siblings leave at most one version, which is the same on all nodes', () => {
+  it('strategies without siblings leave at most one version, which is the same on all nodes', async () => {
     const names = STRATEGIES.filter(({ name }) => !ALL_VECTORS.includes(name)).map(({ name }) => name);
-    fc.assert(
+    await fc.assert(
       fc.property(histories, fc.constantFrom(...names), (script, name) => {
         const { shown, story } = outcome(name, script);
         expect(shown.length).toBeLessThanOrEqual(1);
@@ -63,9 +66,9 @@ describe('in random histories', () => {
 
   it.each(['lamport', 'hybrid'])(
     'a write never loses to one that its client or its node had seen: %s',
-    (name) => {
+    async (name) => {
       const skew = fc.integer({ min: -400, max: 400 });
-      fc.assert(
+      await fc.assert(
         fc.property(histories, fc.tuple(skew, skew, skew), (script, [n1, n2, n3]) => {
           // If nothing is left, the result does not say which of several deletes has won.
           const steps = script.steps.filter((step) => step.type !== 'write' || !step.deletes);
@@ -80,8 +83,8 @@ describe('in random histories', () => {
     },
   );
 
-  it('the reference is the definition of happens-before', () => {
-    fc.assert(
+  it('the reference is the definition of happens-before', async () => {
+    await fc.assert(
       fc.property(histories, (script) => {
         const { story } = outcome('dotted', script);
         const pasts = pastsOf(story.events);
@@ -93,15 +96,15 @@ describe('in random histories', () => {
 
   it.each(STRATEGIES.map(({ name }) => name).filter((name) => !EXACT.includes(name)))(
     'there is a history for which the strategy fails: %s',
-    (name) => {
-      const { failed } = fc.check(
+    async (name) => {
+      const search = fc.assert(
         fc.property(histories, (script) => {
           const { shown, left } = outcome(name, script);
           return shown.join() === left.join();
         }),
         { seed: 15, numRuns: 3000, endOnFailure: true },
       );
-      expect(failed).toBe(true);
+      await expect(search).rejects.toThrow('Counterexample');
     },
   );
 });

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { createMachine } from 'xstate';
 import { always, protocol } from '../../../src/core/maelstrom/protocol/index.ts';
@@ -17,8 +17,8 @@ function check(run: Run, onCall?: () => void): string {
   return verdictOf(monitor);
 }
 
-it('gives the verdict of a monitor that evaluates each property in every state', () => {
-  fc.assert(
+it('gives the verdict of a monitor that evaluates each property in every state', async () => {
+  await fc.assert(
     fc.property(runs, (run) => {
       expect(check(run)).toContain(expectedVerdict(run));
     }),

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { assign, createMachine, fromPromise, sendTo, setup, spawnChild, stopChild } from 'xstate';
 import { modelOf } from '../../../src/core/runtime/introspection/model.ts';
@@ -330,19 +330,18 @@ describe('a failure', () => {
     );
   });
 
-  it('on a random walk is reduced to the necessary events', () => {
+  it('on a random walk is reduced to the necessary events', async () => {
     const walk = fc.property(fc.array(fc.nat(), { maxLength: 50, size: 'max' }), (choices) => {
       takeWalk(lampModel, choices, driverOf(lamp), unbroken);
     });
-    const { counterexample } = fc.check(walk, { seed: 1 });
     // The input, and the fifth possible event.
-    expect(counterexample?.[0]).toHaveLength(2);
+    await expect(fc.assert(walk, { seed: 1 })).rejects.toThrow(/Counterexample: \[\[\d+,\d+\]\]/);
   });
 });
 
 describe('random walks', () => {
-  it('have the same events as the path that they return, and end where no event is possible', () => {
-    fc.assert(
+  it('have the same events as the path that they return, and end where no event is possible', async () => {
+    await fc.assert(
       fc.property(fc.array(fc.nat()), (choices) => {
         const seen: string[] = [];
         const path = takeWalk(lampModel, choices, driverOf(lamp), () => ({ event, before }) => {
@@ -358,8 +357,8 @@ describe('random walks', () => {
 });
 
 describe('isSame', () => {
-  it('compares data', () => {
-    fc.assert(
+  it('compares data', async () => {
+    await fc.assert(
       fc.property(fc.jsonValue(), fc.jsonValue(), (a, b) => {
         expect(isDeepEqual(a, structuredClone(a))).toBe(true);
         expect(isDeepEqual(a, b)).toBe(isDeepEqual(b, a));

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { type AnyMachineSnapshot, type AnyStateMachine, assign, createMachine } from 'xstate';
 import { getShortestPaths } from 'xstate/graph';
@@ -45,7 +45,7 @@ function counterMachine(tape: Tape): AnyStateMachine {
   return createMachine({ type: 'parallel', context: { x: 0, y: 0, z: 0 }, states } as never);
 }
 
-it('pathsOf finds the states that XState finds, by paths of the same lengths', () => {
+it('pathsOf finds the states that XState finds, by paths of the same lengths', async () => {
   const keyOf = ({ value, context }: AnyMachineSnapshot) =>
     JSON.stringify([value.left, value.right, context]);
   let mostStates = 0;
@@ -61,11 +61,11 @@ it('pathsOf finds the states that XState finds, by paths of the same lengths', (
     expect([states, cutOff]).toEqual([theirs.length, null]);
     mostStates = Math.max(mostStates, states);
   });
-  fc.assert(property, { numRuns: 20 * MORE });
+  await fc.assert(property, { numRuns: 20 * MORE });
   expect(mostStates).toBeGreaterThan(90);
 });
 
-it('the default paths cover as much of a chart as all paths do', () => {
+it('the default paths cover as much of a chart as all paths do', async () => {
   const property = fc.property(tapes, (bytes) => {
     const machine = counterMachine(new Tape(bytes));
     const [suite, every] = [false, true].map((all) => {
@@ -77,10 +77,10 @@ it('the default paths cover as much of a chart as all paths do', () => {
     expect(coverageFaults(suite!)).toEqual(coverageFaults(every!));
     expect(suite!.runs).toBeLessThanOrEqual(suite!.transitions + suite!.guards + 1);
   });
-  fc.assert(property, { numRuns: 10 * MORE });
+  await fc.assert(property, { numRuns: 10 * MORE });
 });
 
-it('Coverage and the mutants accept every machine, and fail only where the machine does', () => {
+it('Coverage and the mutants accept every machine, and fail only where the machine does', async () => {
   class NoCalls extends Calls {
     override note(): void {}
   }
@@ -105,5 +105,5 @@ it('Coverage and the mutants accept every machine, and fail only where the machi
   );
   // A machine with only pure actions and an empty `after`.
   const emptyAfter = Object.assign(new Uint8Array(124), { 14: 110, 19: 63, 20: 1, 21: 75 });
-  fc.assert(property, { numRuns: 100 * MORE, examples: [[emptyAfter, Array(10).fill(0)]] });
+  await fc.assert(property, { numRuns: 100 * MORE, examples: [[emptyAfter, Array(10).fill(0)]] });
 });

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { type AnyStateMachine, createActor, createMachine, fromPromise } from 'xstate';
 import { checkout } from '../../../examples/checkout.ts';
@@ -51,22 +51,17 @@ it('a real actor is in the state of each step, on real and abstract paths', asyn
     return fc.record({ initial: fc.constant('a'), states: fc.record({ a: state, b: state }) });
   };
   const seen = new Set<string>();
-  const property = fc.asyncProperty(
-    region('left'),
-    region('right'),
-    fc.boolean(),
-    async (left, right, all) => {
-      const actors = { load: fromPromise(async () => {}) };
-      const machine: AnyStateMachine = createMachine({ type: 'parallel', states: { left, right } } as never, {
-        actors,
-      });
-      const exact = pathsOf({ machine, all }).paths.filter(({ name }) => !name.includes('in this order'));
-      for (const path of exact.filter((_, index) => index % Math.ceil(exact.length / 60) === 0)) {
-        await drive(machine, path);
-        for (const word of path.name.match(/abstract|late|cancelled|ignored/g) ?? []) seen.add(word);
-      }
-    },
-  );
+  const property = fc.property(region('left'), region('right'), fc.boolean(), async (left, right, all) => {
+    const actors = { load: fromPromise(async () => {}) };
+    const machine: AnyStateMachine = createMachine({ type: 'parallel', states: { left, right } } as never, {
+      actors,
+    });
+    const exact = pathsOf({ machine, all }).paths.filter(({ name }) => !name.includes('in this order'));
+    for (const path of exact.filter((_, index) => index % Math.ceil(exact.length / 60) === 0)) {
+      await drive(machine, path);
+      for (const word of path.name.match(/abstract|late|cancelled|ignored/g) ?? []) seen.add(word);
+    }
+  });
   await fc.assert(property, { numRuns: 15 * MORE });
   expect([...seen].sort()).toEqual(['abstract', 'cancelled', 'ignored', 'late']);
 });

@@ -1,5 +1,5 @@
 import { least } from 'd3-array';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import {
   type AnyActor,
@@ -115,7 +115,7 @@ function findPaths(machine: AnyStateMachine, all: boolean, onCutOff: () => void)
 const MACHINES = Number(process.env.MACHINES ?? 100 * MORE);
 
 // The test is synchronous, so a timeout could only fail it afterwards, on a busy machine.
-it('a started actor agrees with every step of every real path', { timeout: 0 }, () => {
+it('a started actor agrees with every step of every real path', { timeout: 0 }, async () => {
   const counts = { real: 0, abstract: 0, withChild: 0, withWait: 0, cutOff: 0 };
   const tapes = fc.uint8Array({ minLength: 100, maxLength: 500, size: 'max' });
   const property = fc.property(fc.noBias(tapes), fc.integer({ min: 0, max: 9 }), (bytes, mode) => {
@@ -137,7 +137,7 @@ it('a started actor agrees with every step of every real path', { timeout: 0 }, 
       if (path.steps.some(({ kind }) => kind === 'wait')) counts.withWait += 1;
     }
   });
-  fc.assert(property, { numRuns: MACHINES, endOnFailure: true });
+  await fc.assert(property, { numRuns: MACHINES, endOnFailure: true });
   if (process.env.MACHINES) process.stdout.write(`${JSON.stringify(counts)}\n`);
   // Calling every path abstract would pass the comparison.
   expect(counts.real).toBeGreaterThan(counts.abstract);

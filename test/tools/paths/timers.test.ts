@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { type AnyStateMachine, createActor, createMachine } from 'xstate';
 import { driverOf, pathsOf, takeWalk } from '../../../src/tools/paths/index.ts';
@@ -114,7 +114,7 @@ function exploreRealActor(machine: AnyStateMachine): Set<string> {
   return values;
 }
 
-it('the search checks exactly the states that a real actor can reach', () => {
+it('the search checks exactly the states that a real actor can reach', async () => {
   const target = fc.constantFrom('a', 'b', 'c', 'd');
   const transition = fc.record({ target, reenter: fc.boolean() });
   const state = fc.record({
@@ -131,5 +131,5 @@ it('the search checks exactly the states that a real actor can reach', () => {
     pathsOf({ machine, invariants: { note: ({ value }) => found.add(value.left + value.right).size > 0 } });
     expect(found).toEqual(exploreRealActor(machine));
   });
-  fc.assert(property, { numRuns: 60 * MORE });
+  await fc.assert(property, { numRuns: 60 * MORE });
 });

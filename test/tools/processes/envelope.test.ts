@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { readMessage, withId } from '../../../src/tools/processes/envelope.ts';
 
@@ -45,13 +45,13 @@ describe('parsing a message', () => {
   });
 });
 
-test('a delivered message has exactly one id, wherever its sender wrote one, and the same body', () => {
+test('a delivered message has exactly one id, wherever its sender wrote one, and the same body', async () => {
   const body = fc.dictionary(
     fc.constantFrom('id', 'a', '"id":'),
     fc.oneof(fc.jsonValue(), fc.constant('id')),
   );
   const names = fc.shuffledSubarray(['id', 'src', 'dest', 'body'], { minLength: 3 });
-  fc.assert(
+  await fc.assert(
     fc.property(body, names, fc.boolean(), (body, names, hasSpaces) => {
       const all = { id: -5, src: 'id', dest: 'n2', body };
       const message = Object.fromEntries(names.map((name) => [name, all[name as 'id']]));

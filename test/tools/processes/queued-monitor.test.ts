@@ -1,6 +1,6 @@
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it, vi } from 'vitest';
 import { sleep } from '../../../src/core/host/clock.ts';
 import { PropertyMonitor } from '../../../src/tools/monitor/property-monitor.ts';
@@ -28,7 +28,7 @@ function open(run: Run, onCall?: () => void) {
 
 it('gives the same verdict on the goals however far its checks lag', async () => {
   await fc.assert(
-    fc.asyncProperty(runs, fc.integer({ min: 1, max: 20 }), async (run, looksPerCheck) => {
+    fc.property(runs, fc.integer({ min: 1, max: 20 }), async (run, looksPerCheck) => {
       const { monitor, queued, watch, onViolation } = open(run);
       let looks = 0;
       for (const _ of run.kind === 'sometimes' ? [] : queued.watchGoals(run.hadFaults, horizonFor)) {

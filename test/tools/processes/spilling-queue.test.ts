@@ -1,7 +1,7 @@
 import { existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { afterAll, expect, it } from 'vitest';
 import { SpillingQueue } from '../../../src/tools/processes/spilling-queue.ts';
 
@@ -10,10 +10,10 @@ const file = join(folder, 'queue');
 const LIMITS = { chunk: 20, memory: 50 };
 afterAll(() => rmSync(folder, { recursive: true }));
 
-it('returns its items in order, from memory and from the file', () => {
+it('returns its items in order, from memory and from the file', async () => {
   const push = fc.record({ item: fc.option(fc.string({ unit: 'binary' })) });
   const commands = fc.array(fc.oneof(push, push, fc.constant('shift' as const)), { size: 'large' });
-  fc.assert(
+  await fc.assert(
     fc.property(commands, (all) => {
       const queue = new SpillingQueue<string | null>(file, LIMITS);
       const model: (string | null)[] = [];

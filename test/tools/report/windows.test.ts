@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { type Asked, serviceOf } from '../../../src/core/util/availability.ts';
 import type { OutcomeKind } from '../../../src/tools/report/windows.ts';
@@ -27,8 +27,8 @@ function quantile(values: readonly number[], share: number): number | null {
 }
 
 describe('windows of time', () => {
-  it('count every operation at its end, and have the same percentiles as a direct computation', () => {
-    fc.assert(
+  it('count every operation at its end, and have the same percentiles as a direct computation', async () => {
+    await fc.assert(
       fc.property(operations, fc.constantFrom(50, 100, 300), (all, widthMs) => {
         const level = levelOf(all, END, widthMs);
         const size = Math.ceil(END / widthMs);

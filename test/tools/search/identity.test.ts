@@ -1,5 +1,5 @@
 import { inspect } from 'node:util';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { fingerprint, hasSameHash } from '../../../src/tools/search/digest.ts';
 import { serializeExactly } from '../../../src/tools/search/parts.ts';
@@ -29,8 +29,8 @@ const { value } = fc.letrec((tie) => ({
 describe('the identity of values', () => {
   it.each([fingerprint, serializeExactly])(
     '%o tells exactly those values apart that Node shows differently',
-    (name) => {
-      const values = fc.sample(value, { seed: 1, numRuns: 5000 });
+    async (name) => {
+      const values = await fc.sample(value, { seed: 1, numRuns: 5000 });
       const shown = values.map((one) => inspect(one, { depth: null }));
       const names = values.map((one) => name(one));
       const classes = new Set(shown).size;

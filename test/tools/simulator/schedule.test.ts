@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { Schedule } from '../../../src/tools/simulator/schedule.ts';
 
@@ -9,8 +9,8 @@ function runAll(schedule: Schedule): void {
 }
 
 describe('the schedule', () => {
-  it('runs tasks by due time, and simultaneous ones in the order of scheduling', () => {
-    fc.assert(
+  it('runs tasks by due time, and simultaneous ones in the order of scheduling', async () => {
+    await fc.assert(
       fc.property(fc.array(fc.nat(20)), (delays) => {
         const schedule = new Schedule();
         const ran: [number, number][] = [];

@@ -1,5 +1,5 @@
 import { readdirSync, readFileSync } from 'node:fs';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import {
   Campaign,
@@ -21,8 +21,8 @@ const UNSEEN = limited('a goal', 'sample', 'it was not seen');
 const WAIVED = waived('failover', 'it was not required');
 const ALL = [held('an invariant'), LINEARIZABLE, BROKEN, LEFT, UNSEEN, WAIVED];
 
-it('a command passes only if it has judged something, and all that is claimed', () => {
-  fc.assert(
+it('a command passes only if it has judged something, and all that is claimed', async () => {
+  await fc.assert(
     fc.property(fc.shuffledSubarray(ALL), (judgements) => {
       const { exitCode, line, unchecked } = conclude(judgements);
       const text = formatConclusion(conclude(judgements)).join('\n');

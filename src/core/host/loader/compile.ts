@@ -11,13 +11,11 @@ import { declaredFormatOf, type Format, needsCompiler, type Settings } from './r
 
 /** Compiles one file with esbuild, unless the cache has the result. The compiler is loaded only then. */
 
-/** A static import or a `require` call. The positions are those of the specifier, without its quotes. */
-export type Import = { readonly specifier: string; readonly start: number; readonly end: number };
-
 export type Code = {
   readonly kind: 'code';
   readonly text: string;
-  readonly imports: readonly Import[];
+  /** The specifiers of its static imports or `require` calls. */
+  readonly imports: readonly string[];
   /** Whether the file is JavaScript that needed no compiler. */
   readonly isPlain: boolean;
 };
@@ -37,7 +35,7 @@ type Job = {
 };
 
 /** Raise this number when the same input gets another result, so that builds of one version do not share entries. */
-const CACHE_FORMAT = 2;
+const CACHE_FORMAT = 3;
 /** Gives `import()` the exports of an ES module that was compiled to CommonJS. */
 const UNWRAP = '.then((m) => (typeof m.default === "object" && m.default?.__esModule ? m.default : m))';
 
@@ -115,7 +113,6 @@ function loadCompiler(): typeof import('esbuild') {
 /** @returns undefined if the syntax is invalid */
 function lex(source: string) {
   const lexer = require('es-module-lexer') as typeof import('es-module-lexer');
-  lexer.initSync();
   try {
     return lexer.parse(source);
   } catch {
@@ -186,7 +183,9 @@ function finish({ file, format }: Job, { code, map }: TransformResult): Code {
 }
 
 function toCode(javaScript: string, format: Format): Code {
-  const ends = (lex(javaScript)?.[0] ?? []).filter(({ d }) => d >= 0).map(({ se }) => se);
+  const ends = (lex(javaScript)?.[0] ?? [])
+    .filter(({ type }) => type === 'dynamic')
+    .map(({ importEnd }) => importEnd);
   const text = ends
     .sort((a, b) => b - a)
     .reduce((code, end) => code.slice(0, end) + UNWRAP + code.slice(end), javaScript);
@@ -194,17 +193,12 @@ function toCode(javaScript: string, format: Format): Code {
   return { kind: 'code', text, imports, isPlain: true };
 }
 
-function listImports(text: string): Import[] {
-  const imports = (lex(text)?.[0] ?? []).filter(({ d }) => d === -1);
-  return imports.map(({ n, s, e }) => ({ specifier: n!, start: s, end: e }));
+function listImports(text: string): string[] {
+  return (lex(text)?.[0] ?? []).flatMap((one) => (one.type === 'dynamic' ? [] : (one.specifier ?? [])));
 }
 
-function listRequires(text: string): Import[] {
-  return Array.from(text.matchAll(/(?<=\brequire\(["'])[^"'\n]+(?=["']\))/g), ({ 0: specifier, index }) => ({
-    specifier,
-    start: index,
-    end: index + specifier.length,
-  }));
+function listRequires(text: string): string[] {
+  return text.match(/(?<=\brequire\(["'])[^"'\n]+(?=["']\))/g) ?? [];
 }
 
 /** @throws the error, unless it is about the source */

@@ -1,22 +1,23 @@
+import { type LoadHookSync, type ResolveHookSync, registerHooks } from 'node:module';
 import { fileURLToPath, pathToFileURL } from 'node:url';
 import { codeOf, compile, formatOf } from './compile.ts';
 import { findAfterFailure, findImport, isSource, type Settings } from './resolve.ts';
 
 /**
- * Lets `import` load sources (https://nodejs.org/api/module.html#customization-hooks). The hooks work both in the main
- * thread, where `next` returns its result, and in a thread of their own, where it returns a promise.
+ * Lets `import` load sources (https://nodejs.org/api/module.html#customization-hooks).
+ * @param currentSettings is called for each file
  */
-
-type Context = { readonly conditions: Iterable<string>; readonly parentURL?: string | undefined };
-type Next = (specifier: string, context: Context) => unknown;
-
-let settings: Settings;
-
-export function initialize(given: Settings): void {
-  settings = given;
+export function installImportHooks(currentSettings: () => Settings): void {
+  registerHooks({
+    resolve: (...args) => resolve(currentSettings(), ...args),
+    load: (...args) => load(currentSettings(), ...args),
+  });
 }
 
-export function resolve(specifier: string, context: Context, next: Next): unknown {
+function resolve(
+  settings: Settings,
+  ...[specifier, context, next]: Parameters<ResolveHookSync>
+): ReturnType<ResolveHookSync> {
   const { parentURL = '' } = context;
   if (isRequire(context) || !parentURL.startsWith('file:')) return next(specifier, context);
   const isUrl = /^(\.\.?(\/|$)|\/|file:)/.test(specifier);
@@ -24,34 +25,33 @@ export function resolve(specifier: string, context: Context, next: Next): unknow
   const name = url ? fileURLToPath(url) : specifier.replace(/\?.*/, '');
   const query = url ? url.search + url.hash : specifier.slice(name.length);
   const nextFile = (file: string) => next(pathToFileURL(file).href + query, context);
-  const recover = (error: unknown) => {
+  const file = findImport(name, fileURLToPath(parentURL), 'module', settings);
+  try {
+    return file === undefined ? next(specifier, context) : nextFile(file);
+  } catch (error) {
     const found = findAfterFailure(error, settings);
     if (found === undefined) throw error;
     return nextFile(found);
-  };
-  const file = findImport(name, fileURLToPath(parentURL), 'module', settings);
-  try {
-    const result = file === undefined ? next(specifier, context) : nextFile(file);
-    return result instanceof Promise ? result.catch(recover) : result;
-  } catch (error) {
-    return recover(error);
   }
 }
 
-export function load(url: string, context: Context, next: Next): unknown {
+function load(
+  settings: Settings,
+  ...[url, context, next]: Parameters<LoadHookSync>
+): ReturnType<LoadHookSync> {
   const file = url.startsWith('file:') ? fileURLToPath(url) : '';
   if (isRequire(context) || !(isSource(file) || file.endsWith('.json'))) return next(url, context);
   if (formatOf(file, settings) === 'commonjs') {
     const compiled = compile(file, 'commonjs', settings);
     if (compiled.kind === 'code' && compiled.isPlain) return next(url, context);
     if (compiled.kind !== 'awaits')
-      return { format: 'commonjs', source: wrapCommonJs(file), shortCircuit: true };
+      return { format: 'commonjs', source: wrapCommonJs(file, settings), shortCircuit: true };
   }
   return { format: 'module', source: codeOf(compile(file, 'module', settings)).text, shortCircuit: true };
 }
 
-/** In the main thread, Node.js also calls these hooks for `require`, which has its own. */
-function isRequire({ conditions = [] }: Context): boolean {
+/** Node.js also calls these hooks for `require`, which has its own. */
+function isRequire({ conditions = [] }: { readonly conditions?: Iterable<string> }): boolean {
   return [...conditions].includes('require');
 }
 
@@ -59,7 +59,7 @@ function isRequire({ conditions = [] }: Context): boolean {
  * Node.js gives CommonJS from a hook an incomplete `require`, so the wrapper loads its own module with the real one.
  * The rest never runs. Node.js searches it for the names of the exports, including those of `export *`.
  */
-function wrapCommonJs(file: string): string {
+function wrapCommonJs(file: string, settings: Settings): string {
   const files = new Set([file]);
   const copies: string[] = [];
   // The loop also reaches the files that it adds.

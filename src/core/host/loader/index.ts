@@ -1,13 +1,13 @@
 import { readFileSync } from 'node:fs';
-import Module, { createRequire } from 'node:module';
+import { createRequire } from 'node:module';
 import { relative } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { UsageError } from '../../util/usage.ts';
 import { listConditionFlags, mayHaveOwnLoader } from '../launcher.ts';
-import { builtModuleFile, isUsersFile, packageRoot, partOfPackage } from '../package.ts';
+import { isUsersFile, packageRoot, partOfPackage } from '../package.ts';
 import { checkSyntax, formatOf, stopCompiler } from './compile.ts';
-import { compileGraph, evaluate, type Graph, isSelfContained } from './graph.ts';
-import { initialize, load, resolve } from './import-hooks.ts';
+import { compileGraph, type Graph } from './graph.ts';
+import { installImportHooks } from './import-hooks.ts';
 import { detectOwnLoader } from './own-loader.ts';
 import { installRequireHooks } from './require-hooks.ts';
 import { type Format, isEmitted, needsCompiler, type Settings } from './resolve.ts';
@@ -20,11 +20,9 @@ import { type CompilerOptions, readCompilerOptions } from './tsconfig.ts';
  * JavaScript takes the same route as TypeScript, without a first attempt under Node's own rules, because Node remembers
  * a failed import. The static imports are compiled first, and esbuild is then stopped, so that a node keeps no compiler
  * in memory. The hooks of `require` use `Module._extensions`, `_resolveFilename` and `_compile`, which Node does not
- * document, as tsx and Babel do. The shortcut for self-contained modules can go when Node 22 does.
+ * document, as tsx and Babel do.
  */
 
-/** The first releases in which the hooks of `module.registerHooks` leave the `require` of CommonJS intact. */
-const FIRST_WITH_SYNC_HOOKS = ['22.22.3', '24.11.1', '25.1.0'];
 /** The errors of esbuild and of Node.js. */
 const AWAIT_IN_COMMONJS = /Top-level await is currently not supported|ESM graph with top-level await/;
 
@@ -32,8 +30,6 @@ const require = createRequire(import.meta.url);
 let ownLoader: ReturnType<typeof detectOwnLoader> | undefined;
 /** Those of the module that was loaded last. */
 let settings: Settings | undefined;
-/** The settings that the hooks of `import` have, as JSON. */
-let registered: string | undefined;
 
 /**
  * Loads a module, and compiles what needs it. The hooks stay registered, because the module may import more later.
@@ -96,15 +92,14 @@ function prepare(file: string, format: Format, chosen: Settings): Promise<Graph>
 
 async function run(file: string, graph: Graph, chosen: Settings, query = ''): Promise<object> {
   if (chosen.options.emitDecoratorMetadata) refuseDecorators([...graph.keys()]);
-  if (settings === undefined) installRequireHooks(() => settings!, registerImportHooks);
+  if (settings === undefined) {
+    installRequireHooks(() => settings!);
+    installImportHooks(() => settings!);
+  }
   settings = chosen;
 
-  const isCommonJs = graph.get(file)!.format === 'commonjs';
-  const isComplete = isSelfContained(graph);
-  if (!isComplete || [...graph.keys()].some(needsCompiler)) process.setSourceMapsEnabled(true);
+  process.setSourceMapsEnabled(true);
   try {
-    if (canAvoidThread() && isComplete) return isCommonJs ? requireFile(file) : evaluate(graph);
-    registerImportHooks();
     return await import(pathToFileURL(file).href + query);
   } catch (error) {
     if (!(error instanceof SyntaxError)) throw error;
@@ -112,42 +107,6 @@ async function run(file: string, graph: Graph, chosen: Settings, query = ''): Pr
       if (compiled.kind === 'code' && compiled.isPlain) checkSyntax(source, format, chosen);
     throw error;
   }
-}
-
-/** Returns the exports of CommonJS as `import()` would. */
-function requireFile(file: string): object {
-  const exported = require(file);
-  return { ...(exported?.constructor === Object ? exported : {}), default: exported };
-}
-
-function hasSyncHooks(): boolean {
-  const { node } = process.versions;
-  const major = Number.parseInt(node, 10);
-  const first = FIRST_WITH_SYNC_HOOKS.find((version) => version.startsWith(`${major}.`));
-  return first === undefined ? major > 25 : node.localeCompare(first, 'en', { numeric: true }) >= 0;
-}
-
-/** Whether the hooks would need a new thread, and Node.js can evaluate an ES module without it. */
-function canAvoidThread(): boolean {
-  // That evaluation would bypass the hooks that Node's flags have registered.
-  return (
-    !hasSyncHooks() && registered === undefined && process.features.require_module && !mayHaveOwnLoader()
-  );
-}
-
-/** Lets `import` load sources with the settings of the last module. */
-function registerImportHooks(): void {
-  const json = JSON.stringify(settings);
-  if (settings === undefined || json === registered) return;
-  if (hasSyncHooks()) {
-    const { registerHooks } = Module as unknown as { registerHooks(hooks: object): void };
-    initialize(settings);
-    if (registered === undefined) registerHooks({ resolve, load });
-  } else {
-    // The thread evaluates the module once, and calls `initialize` for each registration.
-    Module.register(pathToFileURL(builtModuleFile('import-hooks')), { data: settings });
-  }
-  registered = json;
 }
 
 function refuseDecorators(files: readonly string[]): void {

@@ -4,9 +4,9 @@ import { fileURLToPath } from 'node:url';
 import { codeOf, compile, hasModuleSyntax, isWrittenAsModule } from './compile.ts';
 import { findAfterFailure, findImport, findInPackages, isSource, type Settings } from './resolve.ts';
 
-/** Lets `require` load sources, all of them as CommonJS. Node.js 20 has no public API for that. */
+/** Lets `require` load sources, all of them as CommonJS. */
 
-export type CommonJsModule = NodeJS.Module & {
+type CommonJsModule = NodeJS.Module & {
   _compile(code: string, file: string, format?: 'module' | 'commonjs' | undefined): void;
 };
 type Handler = (module: CommonJsModule, file: string) => void;
@@ -26,16 +26,12 @@ const NEEDS_BUNDLER =
 
 const internals = Module as unknown as Internals;
 
-/**
- * @param currentSettings is called for each file
- * @param beforeImport is called before a source runs that has an `import()`
- */
-export function installRequireHooks(currentSettings: () => Settings, beforeImport: () => void): void {
+/** @param currentSettings is called for each file */
+export function installRequireHooks(currentSettings: () => Settings): void {
   const { _extensions: handlers, _resolveFilename: resolveFilename } = internals;
   const loadJavaScript = handlers['.js']!;
   const loadSource: Handler = (module, file) => {
     const { text } = codeOf(compile(file, 'commonjs', currentSettings()));
-    if (/\bimport\s*\(/.test(text)) beforeImport();
     module._compile(text, file, 'commonjs');
   };
 
@@ -58,8 +54,6 @@ export function installRequireHooks(currentSettings: () => Settings, beforeImpor
       loadSource(module, file);
     }
   };
-  // Some releases of Node.js 22 have a separate handler for this extension.
-  if ('.mjs' in handlers) handlers['.mjs'] = handlers['.js'];
   for (const extension of ['.ts', '.tsx', '.jsx']) handlers[extension] = loadSource;
 
   internals._resolveFilename = (request, parent, isMain, options) => {

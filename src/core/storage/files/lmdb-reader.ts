@@ -101,7 +101,7 @@ export class LmdbReader {
   }
 
   last(from: Key, to: Key): StoredRecord | null {
-    for (let upperBound: Key | null = to; upperBound !== null && upperBound > from; ) {
+    for (let upperBound: Key | null = to; upperBound !== null && upperBound > from;) {
       const found = this.#findLeaf(upperBound);
       if (found === null) return null;
       const { leaf } = found;
@@ -129,7 +129,7 @@ export class LmdbReader {
   }
 
   *#scan<T>(from: Key, to: Key, read: (leaf: LmdbPage, index: number) => T): Iterable<T> {
-    for (let nextKey: Key | null = from; nextKey !== null && nextKey < to; ) {
+    for (let nextKey: Key | null = from; nextKey !== null && nextKey < to;) {
       const found = this.#findLeaf(`${nextKey}\0`);
       if (found === null) return;
       const { leaf, end } = found;

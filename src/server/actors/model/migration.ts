@@ -110,7 +110,7 @@ export function runMigrations(
   let { value, context } = snapshot;
   let start: readonly string[] = [];
   const settled = new Map<string, string | null>();
-  for (let version = storedVersion; version !== currentVersion; ) {
+  for (let version = storedVersion; version !== currentVersion;) {
     const step =
       chain.find(({ from }) => from === version) ??
       chain.find(({ from, to }) => from === null && followsDirectly(to, version));

@@ -109,7 +109,7 @@ export class ChangeHistory {
     const [changes, bytes] = [this.#open, this.#openBytes];
     this.#blocks.push({ last: this.#latest, bytes, changes });
     [this.#open, this.#openBytes] = [[], 0];
-    for (this.#bytes += bytes; this.#bytes > this.#limitBytes; ) {
+    for (this.#bytes += bytes; this.#bytes > this.#limitBytes;) {
       const oldest = this.#blocks.shift()!;
       this.#bytes -= oldest.bytes;
       this.#floor = oldest.last;

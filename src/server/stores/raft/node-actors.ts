@@ -188,7 +188,7 @@ const COUNT_PAGE_SIZE = 2000;
 
 function* countOlder(view: ActorListing, group: ActorGroup, beforeMs: number): Sliced<number> {
   let count = 0;
-  for (let after: string | null | undefined = null; after !== undefined; ) {
+  for (let after: string | null | undefined = null; after !== undefined;) {
     const page: readonly AgedActor[] = yield* view.listOldest([group], after, COUNT_PAGE_SIZE);
     const older = page.filter(({ sinceMs }) => sinceMs <= beforeMs);
     count += older.length;

@@ -54,7 +54,7 @@ export class Purger {
     const { submit, reaches } = this.#deps;
     const purge = (from: number) => new Promise<StoreResponse>((resolve) => submit(from, resolve));
     let endMs = monotonicMs() + STALL_MS;
-    for (let from: number | null = 0; from !== null; ) {
+    for (let from: number | null = 0; from !== null;) {
       const { outcome, index }: StoreResponse = await purge(from);
       if (outcome.type === 'error') throw operationFailed(outcome);
       invariant(outcome.type === 'purge_ok' && index !== null, 'a purge has its own outcome', () => outcome);

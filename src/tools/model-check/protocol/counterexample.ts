@@ -155,7 +155,7 @@ export function shrink(
     throw new Nondeterminism(
       'a property is not deterministic, because the same state gave two results; read only its arguments',
     );
-  for (let before = Number.POSITIVE_INFINITY; run.transitions.length < before; ) {
+  for (let before = Number.POSITIVE_INFINITY; run.transitions.length < before;) {
     before = run.transitions.length;
     for (let index = before - 1; index >= 0; index -= 1) {
       const shorter = retake(model, path.beginning, run.transitions.toSpliced(index, 1));

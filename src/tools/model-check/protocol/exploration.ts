@@ -238,7 +238,7 @@ export class Exploration {
   /** Safety comes first, because a liveness failure often only follows from an unsafe state. */
   #exploreBatch(search: ProtocolSearch): Counterexample | null {
     const firstNew = search.states.length;
-    for (const end = search.work + this.#budget.options.batch; search.work < end && !search.isComplete; ) {
+    for (const end = search.work + this.#budget.options.batch; search.work < end && !search.isComplete;) {
       for (const state of this.#advance(search)) {
         const known = this.#countVerdicts();
         const found = this.#checkSafety(search, state);

@@ -196,7 +196,7 @@ export class WorkloadChecker {
     const perform = (call: Call): RunViolation | null => {
       const { node, request } = call;
       const limit = new TimeLimit(() => run.nowMs, run);
-      for (const beganMs = run.nowMs; !limit.hasPassed(beganMs); ) {
+      for (const beganMs = run.nowMs; !limit.hasPassed(beganMs);) {
         const findReply = run.begin(client, call);
         const isDone = () => run.hasLeft || findReply() !== undefined;
         const waits = protocol.client === null ? [{ ms: FINAL_READS.timeoutMs }] : limit.wait(isDone);

@@ -1,5 +1,5 @@
 /** A protocol's node is ended at random moments, while its messages wait for the disk and its calls for replies. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { Subject } from 'rxjs';
 import { expect, it } from 'vitest';
 import { assign, createMachine, raise, spawnChild } from 'xstate';
@@ -140,8 +140,8 @@ const life = fc.record({
   end: fc.constantFrom('crash', 'settle', 'drain'),
 });
 
-it('a node sends only what is durable, and takes no reply to a call from before its restart', () => {
-  fc.assert(
+it('a node sends only what is durable, and takes no reply to a call from before its restart', async () => {
+  await fc.assert(
     fc.property(fc.boolean(), fc.nat(), fc.array(life, { maxLength: 4 }), (isDurable, seed, lives) => {
       const seeds = new Prng(seed);
       const earlierCalls: JsonEvent[] = [];

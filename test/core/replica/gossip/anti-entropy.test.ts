@@ -52,11 +52,11 @@ function repair(ours: Items, theirs: Items, limit = 100): Cost {
     cost.largest = Math.max(cost.largest, text.length);
     return JSON.parse(text) as Findings;
   };
-  for (let found = true; found; ) {
+  for (let found = true; found;) {
     cost.rounds += 1;
     expect(cost.rounds).toBeLessThanOrEqual(limit);
     found = false;
-    for (let asked = startComparison(ours); ; ) {
+    for (let asked = startComparison(ours); ;) {
       const question = send(asked);
       cost.news += take(theirs, question);
       const reply = send(computeReply(theirs, question, cost.rounds));

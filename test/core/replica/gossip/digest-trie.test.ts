@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import {
   DigestTrie,
@@ -59,8 +59,8 @@ const anyChange = fc.oneof(
 const anyRange = fc.array(fc.constantFrom(...DIGITS), { maxLength: 8 }).map((digits) => digits.join(''));
 
 describe('the trie of digests', () => {
-  it('has the same digest for every range as a sum over all items, after any changes', () => {
-    fc.assert(
+  it('has the same digest for every range as a sum over all items, after any changes', async () => {
+    await fc.assert(
       fc.property(
         fc.array(anyChange, { maxLength: 200, size: 'max' }),
         fc.array(anyRange, { maxLength: 5 }),

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import type { NodeOperation, NodeOutcome } from '../../../../machines/operations.ts';
 import { compareEntries, type LwwEntry } from '../../../../machines/register/lww-entry.ts';
@@ -139,8 +139,8 @@ const happening = fc.constantFrom(
 describe('a conflict store with disks', () => {
   it.each([1, 3])(
     'loses no acknowledged write, whichever nodes crash, and uses no event twice: %s nodes',
-    (nodes) => {
-      fc.assert(
+    async (nodes) => {
+      await fc.assert(
         fc.property(fc.array(happening, { minLength: 20, maxLength: 80 }), fc.nat(), (list, seed) => {
           const cluster = new ReplicaCluster({ nodes, seed, syncMs: 5, graceMs: 300 });
           const clients = new Clients(cluster, seed);
@@ -177,8 +177,8 @@ describe('a conflict store with disks', () => {
     expect(cluster.names.map((name) => cluster.replica(name).digest)).toEqual(before);
   });
 
-  it('sends only durable data to its peers', () => {
-    fc.assert(
+  it('sends only durable data to its peers', async () => {
+    await fc.assert(
       fc.property(fc.integer({ min: 1, max: 12 }), fc.nat(), (asks, seed) => {
         const cluster = new ReplicaCluster({ nodes: 2, seed, syncMs: 50 });
         cluster.run(1000);

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import type { VectorPairs } from '../../../../machines/conflict-store/operations.ts';
 import type { Json } from '../../../../machines/json.ts';
@@ -98,8 +98,8 @@ const typeOf = ({ text }: Sent): string => (JSON.parse(text) as { type: string }
 const total = (sent: readonly Sent[]) => sent.reduce((sum, { text }) => sum + text.length, 0);
 
 describe('replicas that gossip', () => {
-  it('converge to identical data after any events, and then exchange only digests', () => {
-    fc.assert(
+  it('converge to identical data after any events, and then exchange only digests', async () => {
+    await fc.assert(
       fc.property(
         fc.integer({ min: 2, max: 5 }),
         fc.nat(1_000_000),

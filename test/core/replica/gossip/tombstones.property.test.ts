@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { MORE, SOAK } from '../../../support/more.ts';
 import { CALM, ReplicaCluster, type Sent } from '../../../support/replica-cluster.ts';
@@ -79,9 +79,9 @@ function watched(nodes: number, seed: number, graceMs: number) {
 }
 
 describe('tombstones', () => {
-  it('never resurrect deleted values, and are eventually removed', () => {
+  it('never resurrect deleted values, and are eventually removed', async () => {
     let drops = 0;
-    fc.assert(
+    await fc.assert(
       fc.property(
         fc.integer({ min: 2, max: 5 }),
         fc.nat(1_000_000),

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import type { Json } from '../../../../machines/json.ts';
 import type { Entry } from '../../../../machines/raft/events.ts';
@@ -122,9 +122,9 @@ const entry: fc.Arbitrary<Entry> = fc
   }));
 
 describe('the applied state', () => {
-  it('is identical after a restore from a checkpoint, and applies later entries identically', () => {
+  it('is identical after a restore from a checkpoint, and applies later entries identically', async () => {
     const pieces = fc.array(fc.array(entry, { maxLength: 10 }), { minLength: 1, maxLength: 8 });
-    fc.assert(
+    await fc.assert(
       fc.property(pieces, fc.array(entry, { maxLength: 20 }), (before, after) => {
         const disk = new CheckpointDisk();
         const first = stateOn(disk);

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import type { Origin } from '../../../../machines/raft/events.ts';
 import { Origins } from '../../../../src/core/replica/raft/origins.ts';
@@ -50,8 +50,8 @@ const origin = fc
   );
 
 describe('the record of applied requests', () => {
-  it('admits the same requests as a set that never forgets', () => {
-    fc.assert(
+  it('admits the same requests as a set that never forgets', async () => {
+    await fc.assert(
       fc.property(fc.array(origin, { maxLength: 80 }), (all) => {
         const origins = new Origins();
         const naive = new NaiveOrigins();

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { Subject } from 'rxjs';
 import { describe, expect, it } from 'vitest';
 import type { ClientResponse } from '../../../../machines/maelstrom/events.ts';
@@ -60,8 +60,8 @@ const happenings = fc.array(
 );
 
 describe('waiting reads', () => {
-  it('each get one response that is not older than their token, and leak no actor or timer', () => {
-    fc.assert(
+  it('each get one response that is not older than their token, and leak no actor or timer', async () => {
+    await fc.assert(
       fc.property(happenings, (list) => {
         const { readers, sessions, state, timers, responses, redirects } = node(8);
         const tokens: number[] = [];

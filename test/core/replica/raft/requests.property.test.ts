@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import type { TransferLeadershipOperation } from '../../../../machines/raft/admin.ts';
 import type { Entry } from '../../../../machines/raft/events.ts';
@@ -118,8 +118,8 @@ class Witness {
 }
 
 describe('Client requests under any sequence of events', () => {
-  it('each get one response in time, with a definite error only if no log can contain them', () => {
-    fc.assert(
+  it('each get one response in time, with a definite error only if no log can contain them', async () => {
+    await fc.assert(
       fc.property(fc.array(event, { maxLength: 50 }), (events) => {
         const witness = new Witness();
         for (const one of events) witness.take(one);

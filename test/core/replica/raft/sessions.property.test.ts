@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { Sessions } from '../../../../src/core/replica/raft/sessions.ts';
 
@@ -11,8 +11,8 @@ const shown = fc.array(fc.tuple(fc.constantFrom(...CLIENTS), fc.integer({ min: 1
 });
 
 describe('sessions', () => {
-  it('never return a token below the index that a client has seen, and are limited in number', () => {
-    fc.assert(
+  it('never return a token below the index that a client has seen, and are limited in number', async () => {
+    await fc.assert(
       fc.property(shown, fc.nat({ max: 6 }), (replies, capacity) => {
         const sessions = new Sessions(capacity);
         const seen = new Map<string, number>();
@@ -31,8 +31,8 @@ describe('sessions', () => {
     );
   });
 
-  it('have the exact token of each client while there is capacity for all', () => {
-    fc.assert(
+  it('have the exact token of each client while there is capacity for all', async () => {
+    await fc.assert(
       fc.property(shown, (replies) => {
         const sessions = new Sessions(CLIENTS.length);
         const seen = new Map<string, number>();
@@ -59,8 +59,8 @@ describe('sessions', () => {
     expect(sessions.tokenOf('never seen')).toBe(3);
   });
 
-  it('evict in the order of the latest responses, whatever is read between them', () => {
-    fc.assert(
+  it('evict in the order of the latest responses, whatever is read between them', async () => {
+    await fc.assert(
       fc.property(shown, fc.nat({ max: 4 }), (replies, capacity) => {
         const sessions = new Sessions(capacity);
         const expected = new Map<string, number>();

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import type { RaftInput } from '../../../../machines/raft/context.ts';
 import type { StateItem } from '../../../../machines/raft/types.ts';
@@ -145,9 +145,9 @@ class World {
 }
 
 describe('a snapshot', () => {
-  it('equals the state of its sender, whatever messages are lost and whichever nodes restart', () => {
+  it('equals the state of its sender, whatever messages are lost and whichever nodes restart', async () => {
     let installed = 0;
-    fc.assert(
+    await fc.assert(
       fc.property(
         fc.integer({ min: 1, max: 4 }),
         fc.array(happening, { maxLength: 150, size: 'max' }),

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it, vi } from 'vitest';
 import * as xstate from 'xstate';
 import { accelerateInPlace } from '../../../../src/core/runtime/accelerate/accelerate.ts';
@@ -76,10 +76,10 @@ const replaysExactly = fc.property(bytes(4000), bytes(120), (chart, inputs) => {
   expect(observe(chart, inputs, true)).toEqual(observe(chart, inputs, false));
 });
 
-it('a running actor with timers, children and history replays its steps exactly', () => {
-  fc.assert(replaysExactly, { numRuns: SOAK ? 100 * MORE : 40, endOnFailure: true });
+it('a running actor with timers, children and history replays its steps exactly', async () => {
+  await fc.assert(replaysExactly, { numRuns: SOAK ? 100 * MORE : 40, endOnFailure: true });
 });
 
-it('an actor whose run is cut off replays its first steps exactly', () => {
-  fc.assert(replaysExactly, { seed: -1202643103, path: '152', numRuns: 1, endOnFailure: true });
+it('an actor whose run is cut off replays its first steps exactly', async () => {
+  await fc.assert(replaysExactly, { seed: -1202643103, path: '152', numRuns: 1, endOnFailure: true });
 });

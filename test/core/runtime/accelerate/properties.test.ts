@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { MORE } from '../../../support/more.ts';
 import { runTrial, trials } from './trial.ts';
@@ -9,10 +9,10 @@ import { runTrial, trials } from './trial.ts';
  */
 it(
   'an accelerated machine behaves like the original one, including every call of a user function',
-  () => {
+  async () => {
     const machines = 200 * MORE;
     let steps = 0;
-    fc.assert(
+    await fc.assert(
       fc.property(trials, (trial) => {
         steps += runTrial(trial);
       }),

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { Pair } from './differential.ts';
 import { randomMachine } from './random-machine.ts';
 import { Tape } from './tape.ts';

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import type { RaftInput } from '../../../../machines/raft/context.ts';
 import type { RaftEffect } from '../../../../machines/raft/events.ts';
@@ -119,7 +119,7 @@ describe('Paper 5.3, thesis 10.2.1: a pipeline of bounded messages', () => {
     expect(messages.map(({ to }) => to)).toEqual(['c']);
   });
 
-  it('never exceeds its limits, whatever is proposed, acknowledged, lost or refused', () => {
+  it('never exceeds its limits, whatever is proposed, acknowledged, lost or refused', async () => {
     const step = fc.oneof(
       fc.record({ type: fc.constant('propose' as const), bytes: fc.integer({ min: 1, max: 400 }) }),
       fc.record({ type: fc.constant('accept' as const), share: fc.double({ min: 0, max: 1, noNaN: true }) }),
@@ -127,7 +127,7 @@ describe('Paper 5.3, thesis 10.2.1: a pipeline of bounded messages', () => {
       fc.record({ type: fc.constant('beat' as const) }),
       fc.record({ type: fc.constant('turn' as const) }),
     );
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(step, { maxLength: 60 }), (steps) => {
         const chart = leaderWith({ maxMessageBytes: 300, maxInflightMessages: 3, maxInflightBytes: 700 });
         for (const one of steps) {
@@ -281,12 +281,12 @@ describe('Paper 5.3: the leader searches for the last common entry with one mess
     }
   });
 
-  it("needs at most one rejection per term of the follower's log, not one per entry", () => {
+  it("needs at most one rejection per term of the follower's log, not one per entry", async () => {
     // After the common part, the two logs have different terms, because each term has one leader.
     const run = fc.record({ isOwn: fc.boolean(), length: fc.nat(12) });
     let oneByOne = 0;
     let byTerm = 0;
-    fc.assert(
+    await fc.assert(
       fc.property(fc.nat(8), fc.array(run, { maxLength: 6 }), (common, runs) => {
         const shared = Array.from({ length: common }, () => 1);
         const tail = (isOwn: boolean) =>

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import {
   accepted,
@@ -34,9 +34,9 @@ describe('Paper 5.4.1: election restriction', () => {
     expect(granted(index, term, 'prevote')).toBe(expected);
   });
 
-  it('"up to date" is a total order of logs, in which only the same last term and index are equal', () => {
+  it('"up to date" is a total order of logs, in which only the same last term and index are equal', async () => {
     const end = fc.tuple(fc.nat(5), fc.integer({ min: 1, max: 5 }));
-    fc.assert(
+    await fc.assert(
       fc.property(end, end, ([lengthA, termA], [lengthB, termB]) => {
         const of = (length: number, term: number) => Array.from({ length }, () => entry(term));
         const ask = (own: readonly ReturnType<typeof entry>[], other: readonly ReturnType<typeof entry>[]) =>

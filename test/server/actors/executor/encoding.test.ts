@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { ExecutorCodec, NodeCodec } from '../../../../src/server/actors/executor/encoding.ts';
 import type {
@@ -54,7 +54,7 @@ function openChannel() {
   };
 }
 
-it('node and executor agree on each row, even if their messages cross or the node discards results', () => {
+it('node and executor agree on each row, even if their messages cross or the node discards results', async () => {
   const fields = fc.dictionary(fc.constantFrom('a', 'b'), fc.constantFrom(1, '1', null));
   const row = fc.tuple(fc.constantFrom('on', 'off'), fc.nat(600), fields).map((parts) => createRow(...parts));
   const turn = fc.record({
@@ -62,7 +62,7 @@ it('node and executor agree on each row, even if their messages cross or the nod
     results: fc.array(fc.option(row), { maxLength: 3 }),
     kept: fc.nat(3),
   });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(turn), (turns) => {
       const channel = openChannel();
       const rows = new Map<string, ActorRow | null>();

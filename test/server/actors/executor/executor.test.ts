@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import {
   type AnyEventObject,
@@ -637,7 +637,7 @@ describe('a step that crashes every owner that runs it', () => {
   });
 });
 
-it("bisection finds the invocation that crashes the executor from shared code, and blames none for a module's timer", () => {
+it("bisection finds the invocation that crashes the executor from shared code, and blames none for a module's timer", async () => {
   const property = fc.property(fc.integer({ min: 1, max: 300 }), fc.option(fc.nat()), (count, place) => {
     const names = Array.from({ length: count }, (_, at) => `t/${at}`);
     const guilty = place === null ? undefined : names[place % count];
@@ -656,7 +656,7 @@ it("bisection finds the invocation that crashes the executor from shared code, a
     expect(step).toEqual({ heldBack: new Set(), trialMs: null, culprit: guilty });
     expect(rounds).toBeLessThanOrEqual(Math.log2(count) + 4);
   });
-  fc.assert(property);
+  await fc.assert(property);
 });
 
 it("charges only a machine's own work to the deadline of its step", async () => {

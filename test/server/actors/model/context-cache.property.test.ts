@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import type { JsonText } from '../../../../machines/json-text.ts';
 import { define, isObject } from '../../../../src/core/util/containers.ts';
@@ -173,9 +173,9 @@ function attempt<T>(run: () => T): T | string {
   }
 }
 
-it('steps with changes in place store the text of the oracle, and read what that text holds', () => {
+it('steps with changes in place store the text of the oracle, and read what that text holds', async () => {
   let hits = 0;
-  fc.assert(
+  await fc.assert(
     fc.property(fc.noBias(fc.nat()), fc.nat(2), (seed, variety) => {
       const draw = createDraw(seed);
       const editor = new Editor(draw, variety);

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { decodeDetails, encodeDetails } from '../../../../src/server/actors/model/details.ts';
 import type { ChildRecord, Details } from '../../../../src/server/actors/model/record.ts';
@@ -28,8 +28,8 @@ const edit = fc.record({
   isLost: fc.boolean(),
 });
 
-it('the cache of parsed lines changes neither the text nor the records', () => {
-  fc.assert(
+it('the cache of parsed lines changes neither the text nor the records', async () => {
+  await fc.assert(
     fc.property(fc.array(edit, { minLength: 4, maxLength: 8 }), (edits) => {
       let text = '';
       for (const [step, { at, removed, added, changed, timers, isLost }] of edits.entries()) {

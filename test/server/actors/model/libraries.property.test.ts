@@ -1,6 +1,6 @@
 import { readFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { Codec, type StoredClass, Unstorable } from '../../../../src/server/actors/model/values.ts';
 import { MORE } from '../../../support/more.ts';
@@ -48,8 +48,8 @@ function storeTwice(codec: Codec, value: unknown): Value {
   return store(store(value));
 }
 
-function expectKept(codec: Codec, values: fc.Arbitrary<Value>, observe: (value: Value) => unknown): void {
-  fc.assert(
+async function expectKept(codec: Codec, values: fc.Arbitrary<Value>, observe: (value: Value) => unknown) {
+  await fc.assert(
     fc.property(values, (value) => void expect(observe(storeTwice(codec, value))).toEqual(observe(value))),
     RUNS,
   );
@@ -76,7 +76,7 @@ describe.each(IMPLEMENTATIONS)('Temporal of %s', (_, Temporal) => {
         new Temporal.ZonedDateTime(BigInt(ms) * 1_000_000n + BigInt(ns), zone, calendar),
     );
 
-  it('keeps each point in time', () => {
+  it('keeps each point in time', async () => {
     const conversions = fc.constantFrom<(at: Value) => Value>(
       (at) => at,
       (at) => at.toInstant(),
@@ -90,19 +90,19 @@ describe.each(IMPLEMENTATIONS)('Temporal of %s', (_, Temporal) => {
       zoned,
       fc.tuple(zoned, conversions).map(([at, convert]) => convert(at)),
     );
-    expectKept(codec, values, (at) => [
+    await expectKept(codec, values, (at) => [
       at.constructor,
       at.toString({ calendarName: 'always' }),
       at.epochNanoseconds,
     ]);
   });
 
-  it('keeps each unit of a duration', () => {
+  it('keeps each unit of a duration', async () => {
     const units = fc.array(fc.oneof(fc.constant(0), fc.nat()), { minLength: 10, maxLength: 10 });
     const durations = fc
       .tuple(units, fc.constantFrom(1, -1))
       .map(([counts, sign]) => new Temporal.Duration(...counts.map((count) => sign * count)));
-    expectKept(codec, durations, (span) => [
+    await expectKept(codec, durations, (span) => [
       `${span}`,
       span.seconds,
       span.milliseconds,
@@ -143,9 +143,9 @@ describe('the documented entry', () => {
 
   it.each(['UTC', 'America/New_York'])(
     'for dayjs keeps the zone and the locale on a machine in %s',
-    (zone) => {
+    async (zone) => {
       setMachineZone(zone);
-      expectKept(readEntry('dayjs'), dates, (date) =>
+      await expectKept(readEntry('dayjs'), dates, (date) =>
         [date, date.add(5, 'month'), date.isValid() ? date.startOf('week') : date].map((at) => [
           +at,
           at.format('dddd YYYY-MM-DD HH:mm Z'),
@@ -154,7 +154,7 @@ describe('the documented entry', () => {
     },
   );
 
-  it('for dayjs keeps the instant and the offset on a machine in another zone', () => {
+  it('for dayjs keeps the instant and the offset on a machine in another zone', async () => {
     const codec = readEntry('dayjs');
     const observe = (at: Value) => [+at, at.format()];
     const property = fc.property(fc.integer({ min: Date.UTC(1990, 0), max: Date.UTC(2100, 0) }), (ms) => {
@@ -164,10 +164,10 @@ describe('the documented entry', () => {
       setMachineZone('UTC');
       expect((codec.decode(text) as Value[]).map(observe)).toEqual(before);
     });
-    fc.assert(property, { numRuns: 20 });
+    await fc.assert(property, { numRuns: 20 });
   });
 
-  it('for luxon keeps the zone, the locale and the calendar', () => {
+  it('for luxon keeps the zone, the locale and the calendar', async () => {
     const options = fc.record(
       {
         zone: fc.oneof(zones, fc.constantFrom('system', 'UTC+5:30', 'Nowhere/Unknown')),
@@ -182,13 +182,13 @@ describe('the documented entry', () => {
       fc.tuple(times, options).map(([ms, given]) => DateTime.fromMillis(ms, given)),
       fc.string().map((text) => DateTime.fromISO(text)),
     );
-    expectKept(readEntry('luxon'), values, (at) => [
+    await expectKept(readEntry('luxon'), values, (at) => [
       [at.toISO(), at.zone?.type, at.locale, at.invalidReason, at.invalidExplanation],
       at.plus({ months: 5 }).startOf('week', { useLocaleWeeks: true }).toFormat('DDDD t ZZ'),
     ]);
   });
 
-  it('for decimal.js keeps the digits, and the settings of a clone', () => {
+  it('for decimal.js keeps the digits, and the settings of a clone', async () => {
     const config = fc.record({
       precision: fc.integer({ min: 1, max: 60 }),
       rounding: fc.nat(8),
@@ -204,15 +204,15 @@ describe('the documented entry', () => {
       fc.bigInt().map((digits) => `${digits}e-20`),
     );
     const values = fc.tuple(classes, numbers).map(([Class, number]) => new Class(number));
-    expectKept(readEntry('decimal.js'), values, (n) => [
+    await expectKept(readEntry('decimal.js'), values, (n) => [
       n.constructor === Decimal,
       ...[n, n.div(7), n.mod(-3)].map((one) => one.valueOf()),
     ]);
   });
 
-  it("for MongoDB's ObjectId keeps its bytes", () => {
+  it("for MongoDB's ObjectId keeps its bytes", async () => {
     const ids = fc.uint8Array({ minLength: 12, maxLength: 12 }).map((bytes) => new ObjectId(bytes));
-    expectKept(readEntry('mongodb 7.10 *\\| `ObjectId`'), ids, (id) => [
+    await expectKept(readEntry('mongodb 7.10 *\\| `ObjectId`'), ids, (id) => [
       id instanceof ObjectId,
       id.toHexString(),
     ]);

@@ -1,5 +1,5 @@
 import { runInNewContext } from 'node:vm';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { withoutTypes } from '../../../../machines/json-text.ts';
 import { plainText, type Types } from '../../../../src/client/wire/rich-json.ts';
@@ -22,8 +22,8 @@ const viewOf = (context: unknown, refs?: Refs) =>
 const range = (length: number) => Array.from({ length }, (_, position) => position);
 const RUNS = { numRuns: 1000 * MORE };
 
-it('an event keeps any graph of values', () => {
-  fc.assert(
+it('an event keeps any graph of values', async () => {
+  await fc.assert(
     fc.property(recipes, (recipe) => {
       const value = buildGraph(recipe);
       expect(describeGraph(codec.decode(codec.encode(value, String)))).toBe(describeGraph(value));
@@ -32,8 +32,8 @@ it('an event keeps any graph of values', () => {
   );
 });
 
-it('a context, an output and delayed events keep their values and the objects that they share', () => {
-  fc.assert(
+it('a context, an output and delayed events keep their values and the objects that they share', async () => {
+  await fc.assert(
     fc.property(recipes, recipes, fc.nat(3), (first, second, choice) => {
       const context = buildGraph(first);
       const other = buildGraph(second, [context]);
@@ -53,9 +53,9 @@ it('a context, an output and delayed events keep their values and the objects th
   );
 });
 
-it('clients get the JSON and the `$types` of the context, also while the actor is suspended', () => {
+it('clients get the JSON and the `$types` of the context, also while the actor is suspended', async () => {
   const sort = (types: Types) => types.map((entry) => JSON.stringify(entry)).sort();
-  fc.assert(
+  await fc.assert(
     fc.property(recipes, (recipe) => {
       const context = buildGraph(recipe);
       const types: Types = [];

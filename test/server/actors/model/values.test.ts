@@ -3,7 +3,7 @@ import { createRequire } from 'node:module';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { runInNewContext } from 'node:vm';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { Codec, plainText } from '../../../../src/server/actors/model/values.ts';
 import { loadPolyfills } from '../../../../src/server/load-machines.ts';
@@ -65,7 +65,7 @@ const encode = (value: unknown) => codec.encode(value, (path) => `context${path}
 const stored = <T>(value: T) =>
   codec.decode(JSON.parse(Buffer.from(JSON.stringify(encode(value))).toString())) as T;
 
-it('keeps any built-in value', () => {
+it('keeps any built-in value', async () => {
   const kinds = {
     withBigInt: true,
     withDate: true,
@@ -81,7 +81,7 @@ it('keeps any built-in value', () => {
     stringUnit: codePoint,
   });
   const key = fc.constantFrom('a', '__proto__', 'constructor', 'toJSON', 'then', '$class');
-  fc.assert(
+  await fc.assert(
     fc.property(key, values, (name, value) => {
       expect(Object.entries(stored({ [name]: value }))).toEqual([[name, value]]);
     }),
@@ -197,7 +197,7 @@ it.each<[string, object, object, string[]?]>([
     expect({ ...(cause as Error) }).toEqual({ ...kept, ...(leftOut && { leftOut }) });
 });
 
-it('keeps any error', () => {
+it('keeps any error', async () => {
   const odd = fc.constantFrom<unknown>(
     () => {},
     Symbol('s'),
@@ -225,7 +225,7 @@ it('keeps any error', () => {
     () => new Error('no'),
     () => runInNewContext('new Error("no")'),
   );
-  fc.assert(
+  await fc.assert(
     fc.property(errors, fields, (create, given) => {
       const error = Object.defineProperties(create(), Object.getOwnPropertyDescriptors(given));
       error.point = Object.assign(new Point(), { error });

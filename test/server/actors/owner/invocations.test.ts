@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { type AnyStateMachine, assign, createMachine, fromCallback, fromPromise, setup } from 'xstate';
 import type { RunnerDependencies } from '../../../../src/server/actors/executor/ports.ts';
@@ -161,7 +161,7 @@ describe('concurrency slots', () => {
         arbitrary: fc.tuple(fc.constantFrom('resolve', 'reject', 'STOP', 'remove', 'crash'), place),
       },
     );
-    const property = fc.asyncProperty(
+    const property = fc.property(
       fc.array(fc.tuple(action, fc.nat(40)), { size: 'medium' }),
       async (steps) => {
         const sources = {

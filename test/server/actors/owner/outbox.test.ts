@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import {
   type AnyEventObject,
@@ -187,7 +187,7 @@ it('no event vanishes or arrives twice, whatever deploys, crashes and pauses com
     fc.record({ deploy: fc.subarray(TYPES) }),
   );
   const actions = fc.array(fc.tuple(action, fc.nat(8)), { minLength: 8, maxLength: 25 });
-  const property = fc.asyncProperty(actions, async (all) => {
+  const property = fc.property(actions, async (all) => {
     const owner = new MemoryOwner([teller, inbox(['A'])]);
     const typeOf: string[] = [];
     for (const [one, ms] of all) {

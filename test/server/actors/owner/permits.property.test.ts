@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { fromPromise, setup } from 'xstate';
 import type { PermitListener, PermitRequest, Permits } from '../../../../src/server/actors/owner/permits.ts';
@@ -84,7 +84,7 @@ it('workers keep a shared limit, finish all jobs, and return all permits', async
     pick: fc.nat(20),
     ms: fc.integer({ min: 1, max: 8 }),
   });
-  const property = fc.asyncProperty(fc.array(action, { minLength: 40, maxLength: 60 }), async (actions) => {
+  const property = fc.property(fc.array(action, { minLength: 40, maxLength: 60 }), async (actions) => {
     const { workers, rows, running, advance } = createCluster();
     for (const [n, { type, worker, pick, ms }] of actions.entries()) {
       const owner = workers[worker]!;

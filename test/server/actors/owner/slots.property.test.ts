@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import type { SlotRequest, Source } from '../../../../src/server/actors/model/sources.ts';
 import { Slots } from '../../../../src/server/actors/owner/slots.ts';
@@ -6,7 +6,7 @@ import { MORE } from '../../../support/more.ts';
 
 const keyed = (concurrency: number): Source => ({ name: 'a', isPromise: true, isKeyed: true, concurrency });
 
-it('keys stay within their limits, leave no slot unused, and wait for at most one turn of each other key', () => {
+it('keys stay within their limits, leave no slot unused, and wait for at most one turn of each other key', async () => {
   const action = fc.tuple(fc.constantFrom('add', 'add', 'end', 'cancel'), fc.nat(59));
   const property = fc.property(
     fc.integer({ min: 1, max: 4 }),
@@ -49,10 +49,10 @@ it('keys stay within their limits, leave no slot unused, and wait for at most on
       }
     },
   );
-  fc.assert(property, { numRuns: 100 * MORE });
+  await fc.assert(property, { numRuns: 100 * MORE });
 });
 
-it('items that began to wait at the same time start in their order, also after cancellations', () => {
+it('items that began to wait at the same time start in their order, also after cancellations', async () => {
   const property = fc.property(fc.array(fc.boolean(), { maxLength: 60, size: 'max' }), (cancellations) => {
     const source: Source = { name: 'a', isPromise: true };
     const slots = new Slots<SlotRequest & { id: number }>(1000, () => Infinity);
@@ -62,5 +62,5 @@ it('items that began to wait at the same time start in their order, also after c
     const kept = items.filter(({ id }) => !cancellations[id]);
     expect(kept.map(() => slots.next(() => true))).toEqual(kept);
   });
-  fc.assert(property, { numRuns: 100 * MORE });
+  await fc.assert(property, { numRuns: 100 * MORE });
 });

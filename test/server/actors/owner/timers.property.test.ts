@@ -1,5 +1,5 @@
 /** Every due timer must fire, however the quota of its type fills and empties. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { assign, createMachine } from 'xstate';
 import { TimerPoller } from '../../../../src/server/actors/owner/timers.ts';
@@ -83,8 +83,8 @@ const pollerAction = fc.oneof(
   fc.record({ waitMs: fc.integer({ min: 1, max: 12 }) }),
 );
 
-it('every due timer gets a job, and a type waits only while its own quota is full', () => {
-  fc.assert(
+it('every due timer gets a job, and a type waits only while its own quota is full', async () => {
+  await fc.assert(
     fc.property(fc.nat(5), fc.array(pollerAction, { maxLength: 14, size: 'max' }), (latencyMs, actions) => {
       const actors = new PolledActors(latencyMs);
       for (const action of actions) {
@@ -134,7 +134,7 @@ const ownerAction = fc.record({
 
 it('an owner fires every timer once, whatever delays its jobs', async () => {
   await fc.assert(
-    fc.asyncProperty(fc.array(ownerAction, { maxLength: 15, size: 'max' }), async (actions) => {
+    fc.property(fc.array(ownerAction, { maxLength: 15, size: 'max' }), async (actions) => {
       const owner = new MemoryOwner([countdown]);
       for (const name of NAMES) await owner.send(name, { type: 'START' });
       for (const { kind, name, waitMs, loadMs } of actions) {

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import * as immer from 'immer';
 import * as immer10 from 'immer-10';
 import { create } from 'mutative';
@@ -70,7 +70,7 @@ it.each([
   onTestFinished(() => node.stop());
   const steps = fc.array(fc.tuple(fc.constantFrom('JOIN', 'LEAVE'), fc.nat(2)), { minLength: 5 });
   let runs = 0;
-  const property = fc.asyncProperty(steps, async (given) => {
+  const property = fc.property(steps, async (given) => {
     const id = String(runs++);
     const stock = createActor(topic).start();
     const refs = [0, 1, 2].map(() => createActor(user));

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { bodyOf, plainText, revive, richText } from '../../../../src/client/wire/rich-json.ts';
 import { Codec, type Refs } from '../../../../src/server/actors/model/values.ts';
@@ -26,15 +26,18 @@ function copy(context: object, transport: (root: object) => { context: object })
   return root.context;
 }
 
-it.each(Object.entries(TRANSPORTS))('an export keeps any graph of values as %s JSON', (_, transport) => {
-  fc.assert(
-    fc.property(recipes, (recipe) => {
-      const context = buildGraph(recipe);
-      expect(describeGraph(copy(context, transport))).toBe(describeGraph(context));
-    }),
-    { numRuns: 1000 * MORE },
-  );
-});
+it.each(Object.entries(TRANSPORTS))(
+  'an export keeps any graph of values as %s JSON',
+  async (_, transport) => {
+    await fc.assert(
+      fc.property(recipes, (recipe) => {
+        const context = buildGraph(recipe);
+        expect(describeGraph(copy(context, transport))).toBe(describeGraph(context));
+      }),
+      { numRuns: 1000 * MORE },
+    );
+  },
+);
 
 it('an export keeps an instance whose `toJSON` omits it, or depends on its field', () => {
   const context = { first: new Labelled(), omitted: new Labelled(), unset: undefined, all: [new Labelled()] };

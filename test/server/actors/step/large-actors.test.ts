@@ -1,5 +1,5 @@
 import { inspect } from 'node:util';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import {
   type AnyStateMachine,
@@ -312,7 +312,7 @@ describe('a context', () => {
     ).toHaveLength(1);
   });
 
-  it('is restored with its values, the order of its keys, and its shared objects', () => {
+  it('is restored with its values, the order of its keys, and its shared objects', async () => {
     const key = fc.constantFrom('a', 'b', '0', '__proto__', '$types', 'toJSON');
     const value = fc.anything({
       key,
@@ -323,7 +323,7 @@ describe('a context', () => {
       maxKeys: 4,
     });
     const show = (one: unknown) => inspect(one, { depth: null });
-    fc.assert(
+    await fc.assert(
       fc.property(value, value, (own, inner) => {
         const shared = { inner };
         const context = { own, list: [shared], unset: undefined, byId: new Map([[1, shared]]) };

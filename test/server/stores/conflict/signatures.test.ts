@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { MAX_COUNT } from '../../../../machines/register/owner.ts';
 import { type ClockToken, MAX_ISSUED_LENGTH, parseToken } from '../../../../machines/session/token.ts';
@@ -28,8 +28,8 @@ const OTHER = createScope('b', 'b', 'another secret');
 const FORGER = createScope('a', 'a', 'a guess');
 const vectors = fc.array(fc.tuple(fc.string(), fc.integer({ min: 1, max: MAX_COUNT })), { size: 'medium' });
 
-it('a context is valid only if it is unmodified, for its own key and in its own cluster', () => {
-  fc.assert(
+it('a context is valid only if it is unmodified, for its own key and in its own cluster', async () => {
+  await fc.assert(
     fc.property(vectors, fc.string(), fc.nat(), (vector, key, number) => {
       const context = encodeContext(SHOP, key, vector);
       expect(decodeContext(SHOP, key, context)).toEqual(vector);

@@ -1,5 +1,5 @@
 import { randomBytes } from 'node:crypto';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { assign, createMachine, fromPromise } from 'xstate';
 import { backupStore } from '../../../../src/server/stores/postgres/backup.ts';
@@ -39,13 +39,13 @@ function store(texts: readonly string[], reloads: (position: number) => boolean 
   });
 }
 
-it('any sequence of edits is rebuilt from its base, with and without reloads', () => {
+it('any sequence of edits is rebuilt from its base, with and without reloads', async () => {
   const line = (seed: number, length: number) =>
     range(length)
       .map((at) => `${(seed * 7919 + at * 104_729).toString(36)}${at % 3 ? 'ä' : '😀'}`)
       .join('');
   const edit = fc.record({ at: fc.nat(), removed: fc.nat(4), words: fc.nat(400), reloads: fc.boolean() });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(edit, { maxLength: 40, size: 'max' }), (edits) => {
       const lines = range(30).map((seed) => line(seed, 100));
       const texts = edits.map(({ at, removed, words }) => {

@@ -69,7 +69,7 @@ export class DatabaseProxy {
       socket.on('close', () => this.#sockets.delete(socket));
     }
     let passed: Promise<unknown> = Promise.resolve();
-    server.on('data', (data) => {
+    server.on('data', (data: Buffer) => {
       const chunk = throttle(server, data, this.bandwidth.down);
       const delayMs = Math.max(this.latencyMs, this.#stalledUntilMs - performance.now());
       passed = Promise.all([passed, delayMs > 0 && setTimeout(delayMs)]).then(() => client.write(chunk));

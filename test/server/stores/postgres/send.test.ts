@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import pg from 'pg';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { type AnyStateMachine, assign, createMachine, fromPromise, setup } from 'xstate';
@@ -359,9 +359,13 @@ describe.skipIf(!hasPostgres)('send', () => {
     await expect(send('a/b', 'x', {}, '')).rejects.toThrow('idempotency_key must');
     await expect(send('a/b', 'x', 'x'.repeat(2 ** 20))).rejects.toMatchObject({ code: '22023' });
     await expect(query('select from $schema.outbox')).rejects.toMatchObject({ code: '42501' });
-    const names = [...fc.sample(fc.string({ unit: codePoint }), 300), 'a', 'é', '€', '  a b% '].map((name) =>
-      name.replaceAll('\0', ''),
-    );
+    const names = [
+      ...(await fc.sample(fc.string({ unit: codePoint }), { numRuns: 300 })),
+      'a',
+      'é',
+      '€',
+      '  a b% ',
+    ].map((name) => name.replaceAll('\0', ''));
     const { rows } = await query(
       'select name, $schema.partition_of(name), $schema.escape_key(name) from unnest($1::text[]) name',
       [names],

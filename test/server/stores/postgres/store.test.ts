@@ -2,7 +2,7 @@ import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { connect as connectTcp } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import pg from 'pg';
 import { firstValueFrom, from, Subject, take, toArray } from 'rxjs';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
@@ -44,7 +44,7 @@ it('maps actor names to the same partitions as existing databases have stored', 
   expect(['order/o-17', 'a/', 'counter/😀'].map(partitionOf)).toEqual([104, 106, 118]);
 });
 
-it('escapes any text for PostgreSQL, and keeps the order of well-formed ones', () => {
+it('escapes any text for PostgreSQL, and keeps the order of well-formed ones', async () => {
   const units = fc.constantFrom(
     '\0',
     '\x01',
@@ -61,7 +61,7 @@ it('escapes any text for PostgreSQL, and keeps the order of well-formed ones', (
   const texts = fc.string({ unit: units });
   const order = (a: string, b: string) => Buffer.compare(Buffer.from(a), Buffer.from(b));
   const isWellFormed = (text: string) => Buffer.from(text).toString() === text;
-  fc.assert(
+  await fc.assert(
     fc.property(texts, texts, (a, b) => {
       expect([fromText(toText(a)), isWellFormed(toText(a)), toText(a).includes('\0')]).toEqual([
         a,
@@ -247,7 +247,7 @@ describe.skipIf(!hasPostgres)('a worker', () => {
     const long = createMachine({ ...(register.config as object), meta: { history: 22 } });
     const { ask, sql, store, storeSchema } = await warmWorker({ long });
     const values = [editText('', { kind: 'replace', at: 0, length: 3000, seed: 1 })];
-    for (const edit of fc.sample(textEdit, { seed: 1, numRuns: 60 }))
+    for (const edit of await fc.sample(textEdit, { seed: 1, numRuns: 60 }))
       values.push(
         editText(values.at(-1)!, {
           ...edit,

@@ -2,7 +2,7 @@ import { execFile } from 'node:child_process';
 import { chmodSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { promisify } from 'node:util';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { afterAll, afterEach, beforeAll, describe, expect, it, vi } from 'vitest';
 import { createLogger } from '../../../../src/core/host/log.ts';
 import { Database } from '../../../../src/server/stores/postgres/database.ts';
@@ -119,7 +119,7 @@ describe.runIf(hasPostgres)('a worker takes a URL as psql does', () => {
       fc.constantFrom('', '&'),
     );
     await fc.assert(
-      fc.asyncProperty(parts, async ([scheme, user, host, database, more, end]) => {
+      fc.property(parts, async ([scheme, user, host, database, more, end]) => {
         const query = [user[1], host[1], database[1], ...more].filter(Boolean).join('&');
         const url = fill(scheme + user[0] + host[0] + database[0] + (query && `?${query}${end}`));
         expect(await askWorker(url)).toBe(await askPsql(url));

@@ -61,7 +61,7 @@ function startLeader(count = 1, decideFate = (): Fate => 'succeeds') {
   );
   /** Lets time pass, and returns the number of leases. */
   const pass = (ms: number, { stepMs = 100, commits = true } = {}) => {
-    for (const endMs = nowMs + ms; nowMs < endMs; ) {
+    for (const endMs = nowMs + ms; nowMs < endMs;) {
       nowMs += stepMs;
       timers.pop()?.();
       if (commits) for (const commit of uncommitted.splice(0)) commit(true);

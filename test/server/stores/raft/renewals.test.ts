@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it, vi } from 'vitest';
 import { renewLeases } from '../../../../src/server/stores/raft/renewals.ts';
 
@@ -7,8 +7,8 @@ const [READ_INDEX, LOG_INDEX] = [7, 8];
 /** A lease with a TTL of 0 has ended. */
 const lease = fc.record({ id: fc.nat().map(String), ttlMs: fc.nat(), needsLog: fc.boolean() });
 
-it('a batch of renewals logs only the leases that need it, and reports the TTL of each', () => {
-  fc.assert(
+it('a batch of renewals logs only the leases that need it, and reports the TTL of each', async () => {
+  await fc.assert(
     fc.property(fc.uniqueArray(lease, { selector: ({ id }) => id }), (leases) => {
       const find = (id: string) => leases.find((lease) => lease.id === id)!;
       const logged: (readonly string[])[] = [];

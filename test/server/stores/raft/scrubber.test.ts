@@ -16,7 +16,7 @@ it('scrubs repeat, and each sees the state at its own index', () => {
     timers: simulatedTimers(schedule, (run) => run()),
   });
   const pass = (ms: number) => {
-    for (const endMs = schedule.nowMs + ms; schedule.runNext(endMs); );
+    for (const endMs = schedule.nowMs + ms; schedule.runNext(endMs););
     return scrubber.isDue;
   };
   const items = new StateItems();

@@ -204,7 +204,7 @@ function* staleHistories(
       return [f, key, f === 'r' ? (values.at(-1 - prng.pick([0, 0, 0, 1, 1, 2])) ?? null) : value];
     };
     const clients = [0, 1, 2].map((process) => ({ process, steps: null as Steps | null }));
-    for (let left = 6; left > 0 || clients.some(({ steps }) => steps !== null); ) {
+    for (let left = 6; left > 0 || clients.some(({ steps }) => steps !== null);) {
       const client = prng.pick(clients);
       if (client.steps !== null) {
         const type = prng.chance(0.1) ? 'info' : 'ok';

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { within, zoomed } from '../../../../src/tools/report/page/window.ts';
 
@@ -10,8 +10,8 @@ const stretches = fc
   )
   .map(([fromMs, length]) => ({ fromMs, toMs: fromMs + length }));
 
-it('the visible range stays within the run and never becomes empty, for any sequence of actions', () => {
-  fc.assert(
+it('the visible range stays within the run and never becomes empty, for any sequence of actions', async () => {
+  await fc.assert(
     fc.property(stretches, fc.double({ min: 0.01, max: 50, noNaN: true }), (range, factor) => {
       const start = within(range, END);
       for (const view of [start, zoomed(start, factor, (start.fromMs + start.toMs) / 2, END)]) {

@@ -1,5 +1,5 @@
 import { readdirSync, readFileSync } from 'node:fs';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { createMachine } from 'xstate';
 import { chartsCommand } from '../../../../src/tools/cli/charts.ts';
@@ -103,7 +103,7 @@ function createNested(all: readonly Drawn[]) {
 
 it('no arrow crosses a text in random nested machines', async () => {
   const machines = fc.array(states, { minLength: 3, maxLength: 10 });
-  const property = fc.asyncProperty(machines, fc.boolean(), async (all, overview) => {
+  const property = fc.property(machines, fc.boolean(), async (all, overview) => {
     expect(listCrossedTexts(await drawChart(createNested(all), { overview }))).toEqual([]);
   });
   await fc.assert(property, { numRuns: 6 * MORE });

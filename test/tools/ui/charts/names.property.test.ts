@@ -1,5 +1,5 @@
 import { parse } from 'acorn';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { parseHTML } from 'linkedom';
 import { SaxesParser } from 'saxes';
 import { describe, expect, it } from 'vitest';
@@ -76,7 +76,7 @@ const ORACLES: { readonly [format: string]: (output: string, chart: ChartModel, 
 describe('awkward names stay text', () => {
   it.each(Object.entries(FORMATS))('in %s', async (name, format) => {
     await fc.assert(
-      fc.asyncProperty(names, async (given) => {
+      fc.property(names, async (given) => {
         const chart = createChart(given);
         const content = await format.contentOf(chart);
         ORACLES[name]!(Buffer.from(content).toString(), chart, given);
@@ -85,9 +85,9 @@ describe('awkward names stay text', () => {
     );
   });
 
-  it('in a saved test', () => {
+  it('in a saved test', async () => {
     const wellFormed = awkwardName.filter((name) => !name.includes('\ud800') && !name.includes('/'));
-    fc.assert(
+    await fc.assert(
       fc.property(wellFormed, fc.oneof(awkwardName, fc.constant('__proto__')), (file, name) => {
         const trace = [{ event: { [name]: { value: name } } }];
         const from = `import protocol from ${quoteSpecifier(`./${file}.mjs`)};`;

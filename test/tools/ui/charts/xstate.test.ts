@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { type AnyStateMachine, type AnyStateNode, createActor, createMachine, type StateValue } from 'xstate';
 import { catalogue } from '../../../../machines/index.ts';
@@ -79,12 +79,12 @@ describe.each(catalogue.map((entry) => [entry.name, entry] as const))('the sourc
   it('runs, and takes every event in every state', () => expectRunnableExport(machine));
 });
 
-it('the source of a random machine runs, and has its structure', () => {
+it('the source of a random machine runs, and has its structure', async () => {
   const tapes = fc.uint8Array({ maxLength: 400, size: 'max' });
   const property = fc.property(tapes, (bytes) =>
     expectRunnableExport(randomMachine(new Tape(bytes), new Calls(), true)),
   );
-  fc.assert(property, { numRuns: 100 * MORE });
+  await fc.assert(property, { numRuns: 100 * MORE });
 });
 
 describe('a source', () => {
@@ -183,12 +183,12 @@ describe('the source of an overview', () => {
     expect(loaded.implementations.actions).toEqual({});
   });
 
-  it('connects the same states as a random machine', () => {
+  it('connects the same states as a random machine', async () => {
     const property = fc.property(fc.uint8Array({ maxLength: 400, size: 'max' }), (bytes) => {
       const machine = randomMachine(new Tape(bytes), new Calls(), true);
       expect(arrowsOf(loadOverview(machine))).toEqual(arrowsOf(machine));
     });
-    fc.assert(property, { numRuns: 100 * MORE });
+    await fc.assert(property, { numRuns: 100 * MORE });
   });
 
   it('keeps a guard only if it chooses the target, and an ignored event only if it prevents a change', () => {

@@ -243,7 +243,7 @@ export class Reference {
 
   /** Delivers all messages, and lets the clients go on with their requests. */
   #flush(from: State): State {
-    for (let state = from; ; ) {
+    for (let state = from; ;) {
       const [message, ...messages] = state.messages;
       const ready = this.#service.options.requests.findIndex(
         (_, index) => this.#findNext(state, index) !== undefined,

@@ -229,7 +229,7 @@ export class KeyPages {
    */
   delete(keys: readonly Bytes[]): number[] {
     const pageLengths: number[] = [];
-    for (let next = 0; next < keys.length; ) {
+    for (let next = 0; next < keys.length;) {
       const entry = this.#view.locate(keys[next]!);
       const reader = this.#view.read(entry);
       const first = reader.countBelow(keys[next]!);

@@ -132,7 +132,7 @@ export class RegisterStore implements CheckableStateMachine {
  * each known prefix, so it reads only a few items.
  */
 function* findForeignItem(checkpoint: ItemReader): Sliced<string | null> {
-  for (let from = ''; ; ) {
+  for (let from = ''; ;) {
     const [[name] = []] = yield* takeExisting(walkItems(checkpoint, '', from), 1);
     if (name === undefined) return null;
     const [prefix] = findItemShape(name, REGISTER_ITEMS) ?? [];

@@ -342,7 +342,7 @@ export class KeyStore {
   }
 
   *#writeAll(writes: TransactionPlan['writes']): Sliced {
-    for (let first = 0; first < writes.length; ) {
+    for (let first = 0; first < writes.length;) {
       const end = findEndOfRun(writes, first);
       let cost = 0;
       for (; first < end; first += 1) cost += this.#write(writes[first]!);

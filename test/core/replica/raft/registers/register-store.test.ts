@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import type { Json } from '../../../../../machines/json.ts';
 import type { CasOperation, WriteOperation } from '../../../../../machines/operations.ts';
@@ -46,8 +46,8 @@ const step = fc.oneof(
   { weight: 3, arbitrary: fc.constantFrom('checkpoint' as const, 'restart' as const) },
 );
 
-it('a register store gives the results and writes the items of a server without a key history', () => {
-  fc.assert(
+it('a register store gives the results and writes the items of a server without a key history', async () => {
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 40, size: 'max' }), (steps) => {
       let state = new ReplicatedState(new RegisterStore());
       const server = createServerState();
@@ -105,32 +105,35 @@ function applyToMap(map: Map<Json, Json>, op: WriteOperation | CasOperation): st
 it.each([
   ['a register store', () => new ReplicatedState(new RegisterStore())],
   ['a server', () => createServerState()],
-])('%s gives the results of a plain map, also for large values and after restarts', (_, createState) => {
-  const steps = fc.array(fc.oneof(write, cas, cas, fc.constant('restart' as const)), {
-    maxLength: 30,
-    size: 'max',
-  });
-  fc.assert(
-    fc.property(steps, (steps) => {
-      let state = createState();
-      const disk = new VolatileDisk();
-      const map = new Map<Json, Json>();
-      for (const step of steps) {
-        if (step === 'restart') {
-          apply(state, null);
-          const checkpoint = takeCheckpoint(state, disk);
-          state = createState();
-          state.restore(checkpoint);
-          continue;
+])(
+  '%s gives the results of a plain map, also for large values and after restarts',
+  async (_, createState) => {
+    const steps = fc.array(fc.oneof(write, cas, cas, fc.constant('restart' as const)), {
+      maxLength: 30,
+      size: 'max',
+    });
+    await fc.assert(
+      fc.property(steps, (steps) => {
+        let state = createState();
+        const disk = new VolatileDisk();
+        const map = new Map<Json, Json>();
+        for (const step of steps) {
+          if (step === 'restart') {
+            apply(state, null);
+            const checkpoint = takeCheckpoint(state, disk);
+            state = createState();
+            state.restore(checkpoint);
+            continue;
+          }
+          const { outcome } = apply(state, step)[0]!;
+          expect(outcome.type === 'error' ? outcome.code : outcome.type).toBe(applyToMap(map, step));
         }
-        const { outcome } = apply(state, step)[0]!;
-        expect(outcome.type === 'error' ? outcome.code : outcome.type).toBe(applyToMap(map, step));
-      }
-      for (const key of KEYS) expect(state.readLocal(key).value).toEqual(map.get(key) ?? null);
-    }),
-    { numRuns: 50 * MORE },
-  );
-});
+        for (const key of KEYS) expect(state.readLocal(key).value).toEqual(map.get(key) ?? null);
+      }),
+      { numRuns: 50 * MORE },
+    );
+  },
+);
 
 describe('a register store stops its node, rather than lose data of a server,', () => {
   const COMMANDS: ServedCommand[] = [

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import type { Json } from '../../../../../machines/json.ts';
 import {
@@ -154,14 +154,14 @@ it.each(Array.from({ length: MORE }, (_, i) => i + 1))(
     expect([...items.scan('')].filter((item) => !isStateItem(item, SERVED_ITEMS))).toEqual([]);
 
     restarted.apply({ type: 'compact', revision: 'all' });
-    for (let from: number | null = 0; from !== null; )
+    for (let from: number | null = 0; from !== null;)
       from = restarted.apply({ type: 'purge', from })!.next as number | null;
     const largeValues = [...model.values()].filter(({ value }) => estimateSize(value) > 512);
     expect([restarted.listStoredValues().length, keys.unpurgedBytes]).toEqual([largeValues.length, 0]);
   },
 );
 
-it('a few keys with large values return their own values, however often the store becomes empty', () => {
+it('a few keys with large values return their own values, however often the store becomes empty', async () => {
   const key = fc.constantFrom('a', 'b', 'c');
   const command = fc.oneof(
     {
@@ -203,7 +203,7 @@ it('a few keys with large values return their own values, however often the stor
         expect(replica.state.readLocal(key).value).toEqual(model.get(key) ?? null);
     }
   });
-  fc.assert(property, { numRuns: 60 * MORE });
+  await fc.assert(property, { numRuns: 60 * MORE });
 });
 
 it('pages stay a third full while keys are deleted or their values shrink', () => {

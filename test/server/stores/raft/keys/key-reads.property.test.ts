@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it, vi } from 'vitest';
 import { membershipOf } from '../../../../../machines/raft/membership.ts';
 import {
@@ -84,7 +84,7 @@ class Store {
   /** Runs work, and returns the most records that it has read between two pauses. */
   measureLongestStep(work: Sliced<unknown>): number {
     let longest = 0;
-    for (let isDone = false; !isDone; ) {
+    for (let isDone = false; !isDone;) {
       const before = this.namesRead.length;
       isDone = work.next().done === true;
       longest = Math.max(longest, this.namesRead.length - before);
@@ -135,7 +135,7 @@ function evaluate(state: readonly KeyValue[], { range, returns, limit, sort }: R
   return { items, count: all.length, hasMore: items.length < all.length };
 }
 
-it('a read returns the state at its revision, whatever is written between its slices', () => {
+it('a read returns the state at its revision, whatever is written between its slices', async () => {
   const reads = fc.array(fc.tuple(read, fc.nat()), { minLength: 3 });
   const property = fc.property(writes, reads, writes, (before, asked, during) => {
     const store = new Store();
@@ -159,7 +159,7 @@ it('a read returns the state at its revision, whatever is written between its sl
     }
     expect(runToEnd(work)).toMatchObject({ results: cases.map(({ state, step }) => evaluate(state, step)) });
   });
-  fc.assert(property);
+  await fc.assert(property);
 });
 
 describe.each([

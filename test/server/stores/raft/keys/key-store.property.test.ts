@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { type KeyValue, rangeOfKey, rangeOfPrefix } from '../../../../../machines/register/values.ts';
 import { INLINE_BYTES } from '../../../../../src/core/replica/raft/registers/key-items.ts';
@@ -68,7 +68,7 @@ function replay(before: readonly KeyValue[], changes: Iterable<KeyChange>): KeyV
   return [...keys.values()].sort((a, b) => (a.key < b.key ? -1 : 1));
 }
 
-it('the key history keeps all recent changes within its size limit, and is unchanged by restarts', () => {
+it('the key history keeps all recent changes within its size limit, and is unchanged by restarts', async () => {
   const script = fc.array(fc.tuple(operation, fc.boolean()), { maxLength: 50, size: 'max' });
   const property = fc.property(script, (entries) => {
     const create = () => createServerState(LIMIT_BYTES);
@@ -120,7 +120,7 @@ it('the key history keeps all recent changes within its size limit, and is uncha
       last.flatMap(({ key, lease }) => (lease === null ? [] : `${key} ${lease}`)).sort(),
     );
   });
-  fc.assert(property, { numRuns: 40 * MORE });
+  await fc.assert(property, { numRuns: 40 * MORE });
 });
 
 it('a deletion that overflows the key history leaks no stored values', () => {
@@ -194,7 +194,7 @@ it('a transaction may scan a range of any size, but not repeatedly', () => {
   expect(apply(state, transactionOf(least, write))?.type).toBe('txn_ok');
 });
 
-it('every byte sequence and every string maps to a distinct key', () => {
+it('every byte sequence and every string maps to a distinct key', async () => {
   const bytes = fc.oneof(
     fc.uint8Array(),
     fc.string({ unit: 'binary' }).map((text) => Buffer.from(text)),
@@ -208,7 +208,7 @@ it('every byte sequence and every string maps to a distinct key', () => {
     expect(nameOfKey(bytesToText(given))).toBe(`kv/${given}`);
     expect(keyOfName(nameOfKey(key))).toBe(key);
   });
-  fc.assert(property);
+  await fc.assert(property);
 });
 
 it('encoding a text that mixes ASCII and other characters does not split it at every character', () => {

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import type { Json } from '../../../../../machines/json.ts';
 import type { JsonText } from '../../../../../machines/json-text.ts';
@@ -136,8 +136,8 @@ class Node {
   }
 }
 
-it("actor rows and histories match the owner's writes after restarts, snapshots and restores, and leak no items", () => {
-  fc.assert(
+it("actor rows and histories match the owner's writes after restarts, snapshots and restores, and leak no items", async () => {
+  await fc.assert(
     fc.property(fc.array(command, { maxLength: 15 }), fc.nat(), (commands, cursor) => {
       const node = new Node();
       const rows = new Map<string, ActorRow>();

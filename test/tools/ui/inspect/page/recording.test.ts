@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { apply, emptyWorld, worldToJson } from '../../../../../src/core/trace/world.ts';
 import { Recording } from '../../../../../src/tools/ui/inspect/page/recording.ts';
@@ -19,9 +19,9 @@ function worldAt(moment: number) {
 }
 
 describe('the page reconstructs the state of the cluster', () => {
-  it.each([[undefined], [1000]])('at any record, in any order, with at most %s records', (max) => {
+  it.each([[undefined], [1000]])('at any record, in any order, with at most %s records', async (max) => {
     const recording = filled(max);
-    fc.assert(
+    await fc.assert(
       fc.property(
         fc.array(fc.integer({ min: recording.before, max: recording.end }), { maxLength: 12 }),
         (moments) => {
