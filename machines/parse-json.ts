@@ -1,7 +1,7 @@
 import type { Json } from './json.ts';
 
 /**
- * Parses JSON like `JSON.parse`, which no other code may call because of a bug in Node 24.16 and 26.10. There,
+ * Parses JSON like `JSON.parse`, which no other code may call because of a bug in Node 26.10. There,
  * `JSON.parse` can replace a field name that contains an escape with a name from an earlier text, which may be another
  * user's. This function works around that.
  * @throws SyntaxError

@@ -1,5 +1,5 @@
 // Installs the packages of examples/agent, unless they are up to date. That example has its own package.json, because
-// the AI SDK asks for Node 22, and npm would warn about it in every `npm ci` on Node 20.
+// nothing else needs the AI SDK.
 // Usage: node scripts/install-agent.mjs. Vitest runs the default export before the tests that need the example.
 import { execSync } from 'node:child_process';
 import { copyFileSync, existsSync, mkdirSync, statSync, symlinkSync } from 'node:fs';

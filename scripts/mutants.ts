@@ -81,7 +81,7 @@ async function mutateRaft(only: string): Promise<number> {
   const { runRaftCampaign } = await import('./mutants.raft.ts');
   const copy = copyOfTheTree();
   try {
-    return runRaftCampaign(only, (mutant) => {
+    return await runRaftCampaign(only, (mutant) => {
       process.env.RAFT_MUTANT = mutant;
       const { failed, text } = runTest(copy, { test: 'test/machines/raft/', title: '' });
       return failed > 0 ? text : null;
@@ -150,7 +150,7 @@ function runTests(
 function runTest(copy: string, { test, title }: Pick<Mutant, 'test' | 'title'>): Run {
   const report = join(copy, 'mutants.report.json');
   rmSync(report, { force: true });
-  const pattern = title.replace(/[.*+?^${}()|[\]\\]/g, '\\$&');
+  const pattern = RegExp.escape(title);
   const vitest = ['node_modules/vitest/vitest.mjs', 'run', test, '--config', 'mutants.config.ts'];
   const options = ['--reporter=json', `--outputFile=${report}`, ...(title === '' ? [] : ['-t', pattern])];
   // In a process group of its own, because a worker in an endless loop would outlive vitest.

@@ -12,13 +12,9 @@ jobs:
   test:
     runs-on: ubuntu-latest
     timeout-minutes: 45
-    strategy:
-      fail-fast: false
-      matrix:
-        node: [20, 22, 24]
     # In this Debian image, .ci/run runs as root and can install the programs that the tests need.
     container:
-      image: node:${{ matrix.node }}-bookworm
+      image: node:26-bookworm
       options: --init --shm-size=2g
     steps:
       - uses: actions/checkout@v5
@@ -38,7 +34,7 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-node@v5
         with:
-          node-version: 24
+          node-version: 26
       - run: npm ci
       - run: npm run lint:packages
       - run: npm audit --omit=dev

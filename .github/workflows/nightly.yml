@@ -19,7 +19,7 @@ jobs:
       matrix:
         script: [soak, "soak:actors", mutants, interop, upgrade]
     container:
-      image: node:24-bookworm
+      image: node:26-bookworm
       options: --init --shm-size=2g
     steps:
       - uses: actions/checkout@v5

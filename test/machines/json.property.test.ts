@@ -112,7 +112,7 @@ it('merging JSON texts and fields works like an object spread', async () => {
   await fc.assert(property, { examples: [[{}, undefined, {}]] });
 });
 
-// These can fail only on a runtime with the bug, such as Node 24.16.
+// These can fail only on a runtime with the bug, such as Node 26.10.
 describe('fromJson', () => {
   const names = fc.oneof(
     fc.string({ unit: fc.constantFrom(...'\\\n"nu0: \u0001'), maxLength: 3 }),

@@ -15,16 +15,16 @@ import { describe, expect, it, onTestFinished, vi } from 'vitest';
  */
 
 describe('edn-data, in src/tools/histories/records.ts', () => {
-  it('joins the tokens around a comment', () => {
-    expect(parseEDNString('[1; one\n2]')).toEqual([12]);
+  it('accepts a wrong bracket', () => {
+    expect(parseEDNString('[[1)]')).toEqual([[1]]);
   });
 
   it('rounds a 64-bit integer', () => {
     expect(parseEDNString('[9007199254740993]')).toEqual([2 ** 53]);
   });
 
-  it('takes the character literal for a semicolon as a comment', () => {
-    expect(parseEDNString('[\\; 1\n2]')).toEqual([{ char: '2' }]);
+  it('joins a character literal with the token that touches it', () => {
+    expect(parseEDNString('[\\(a]')).toEqual([{ char: '(a' }]);
   });
 });
 

@@ -8,7 +8,7 @@ const YOUNG_BYTES = { actors: 30 * 1024 * 1024, grpc: 30 * 1024 * 1024, keys: 15
 const GROWTH_PERCENT = { actors: 200, grpc: 100, keys: 40 } as const;
 const BUFFER_POOL_BYTES = 64 * 1024;
 
-/** The limit of the heap for long-lived data. V8's own figure includes the young generation: 192 MiB on Node 24. */
+/** The limit of the heap for long-lived data. V8's own figure includes the young generation. */
 export const HEAP_LIMIT_BYTES = Math.min(
   getHeapStatistics().heap_size_limit,
   readOldSpaceOption() || Number.POSITIVE_INFINITY,
@@ -23,15 +23,15 @@ export function tuneHeap(load: keyof typeof YOUNG_BYTES): void {
   // Few young objects survive. Helper threads then cost more than they save, and a pause waits for the slowest one.
   setFlagsFromString('--no-parallel-scavenge');
   // Otherwise every 64 MiB of buffers start a full collection, and each further buffer or HTTP/2 frame marks for 5 ms.
-  // One turn then marks the whole heap, which deposes a leader with a long log. Node 24 to 26 have the option.
-  if (['13', '14'].includes(process.versions.v8.slice(0, 2)))
+  // One turn then marks the whole heap, which deposes a leader with a long log. V8 14 has the option.
+  if (process.versions.v8.startsWith('14.'))
     setFlagsFromString('--external-memory-accounted-in-global-limit');
   // By default, the heap may grow to four times its live size between two collections. Steps promote so much
   // that a limit of 70 % would cost a tenth of the throughput.
   // The nodes of a cluster allocate alike. With equal limits they would all collect at once, stalling the majority.
   const percent = GROWTH_PERCENT[load] * (0.75 + (freshSeed() % 500) / 1000);
   setFlagsFromString(`--heap-growing-percent=${Math.round(percent)}`);
-  // Node 24 lets the young generation grow to 128 MiB, which almost doubles the memory of a node and saves no time.
+  // V8 lets the young generation grow to 128 MiB, which almost doubles the memory of a node and saves no time.
   // V8 reads the limit only at its start, and the factor at each growth. The size changes only in a collection.
   let factor = 2;
   const limitGrowth = () => {

@@ -14,13 +14,13 @@ export type Exports = Readonly<Record<string, unknown>>;
 
 /** The file types that `loadModule` can load. */
 const MODULE_EXTENSIONS = ['.ts', '.mts', '.cts', '.tsx', '.js', '.mjs', '.cjs', '.jsx'];
-/** The message of an error that a missing global of browsers causes. Node.js has a `localStorage` without a value. */
+/** The message of an error that a missing global of browsers causes. In Node.js, `localStorage` is undefined. */
 const NEEDS_BROWSER = new RegExp(
   `^(${[
     'window|self|document|navigator|location|history|screen|(local|session)Storage|indexedDB|customElements',
     'matchMedia|getComputedStyle|requestAnimationFrame|addEventListener|alert|(HTML\\w*|SVG\\w*)?Element',
     'Image|Audio|AudioContext|Worker|XMLHttpRequest|DOMParser|FileReader|(Mutation|Resize|Intersection)Observer',
-  ].join('|')}) is not defined|^localStorage\\.\\w+ is not a function`,
+  ].join('|')}) is not defined|undefined \\(reading '(get|set|remove)Item'\\)`,
 );
 /** The message of an error in a file that was written for the other module format. */
 const NEEDS_OTHER_FORMAT = /^(require|module|exports|__dirname|__filename) is not defined/;
@@ -52,11 +52,8 @@ export async function loadModule(path: string): Promise<Exports> {
     );
   }
   // A module may also start actors or timers, which fail later without a browser. Its exports are complete by then.
-  let failure: unknown;
-  const ignore = (error: unknown) => {
-    if (error !== failure)
-      process.stderr.write(`${path} fails after it was loaded, which is ignored: ${reasonOf(error)}\n`);
-  };
+  const ignore = (error: unknown) =>
+    process.stderr.write(`${path} fails after it was loaded, which is ignored: ${reasonOf(error)}\n`);
   process.on('uncaughtException', ignore);
   const { stackTraceLimit } = Error;
   Error.stackTraceLimit = STACK_FRAMES;
@@ -66,9 +63,6 @@ export async function loadModule(path: string): Promise<Exports> {
     await setTimeout(1);
     return exported;
   } catch (error) {
-    // If an ES module imports CommonJS that throws, Node.js 20 reports the error again as an unhandled rejection.
-    failure = error;
-    await setTimeout(1);
     throw explained(path, error);
   } finally {
     process.off('uncaughtException', ignore);

@@ -39,7 +39,7 @@ export function watchModules(files: readonly string[], onChange: () => void): ()
     timer = setTimeout(onChange, 50);
   };
   const watchers: FSWatcher[] = [];
-  // A recursive watcher of Node 20 loses a file when an editor replaces it, so each folder has its own.
+  // A recursive watcher would also enter installed packages, so each folder has its own.
   const folders = new Set(files.map((file) => dirname(resolve(file))));
   for (const folder of folders) {
     try {

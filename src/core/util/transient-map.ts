@@ -6,7 +6,7 @@ const DELETIONS = 64;
  *
  * When V8 resizes a `Map`, the old table keeps its entries and points to the new one. Once one table is in the old
  * generation, all later ones survive minor collections with all that they have ever held. That kept 9 kB for each request
- * until the next major collection (Node 20 and 24). A copy ends this chain.
+ * until the next major collection. A copy ends this chain.
  */
 export class TransientMap<K, V> {
   #map: Map<K, V>;

@@ -211,7 +211,7 @@ function takeLongStrings(value: Json, found: LongStrings): Json {
   }
   const fields = value as Record<string, Json>;
   let copy: Record<string, Json> | undefined;
-  // With `for…in`, Node 24 optimizes this function and discards the result again, hundreds of times.
+  // With `for…in`, V8 optimizes this function and discards the result again, hundreds of times.
   for (const name of Object.keys(fields)) {
     const original = fields[name] as Json;
     const field = takeLongStrings(original, found);

@@ -61,7 +61,7 @@ export function missingField(field: string, allowed: string): string {
 /**
  * Finds JSON values that the system cannot return unchanged. These are numbers beyond the range of a double (`1e999`
  * would come back as null), and values that are nested so deeply that writing them overflows the stack.
- * JSON.stringify on Node 20 fails between 4,000 and 5,000 levels, JSON.parse does not.
+ * JSON.parse accepts any depth.
  */
 
 /** How deep arrays and objects may be nested in a key or a value: `1` is level 0, `[]` is level 1. */
@@ -151,7 +151,7 @@ const CLOSE_OBJECT = 0x7d;
 /**
  * Finds numbers that a double cannot hold: `9007199254740993` becomes …992, and `1e-400` becomes 0. Values must come
  * back unchanged, and two keys that differ only in such a number would become equal, so the node refuses them.
- * JSON.parse does not report them on Node 20, so this reads the text of the request again.
+ * Only a reviver of JSON.parse would see them, and it slows down every request. So this reads the text again.
  */
 
 /** Fields whose values are stored or compared, and so must be exact. */

@@ -8,7 +8,7 @@ import { monotonicMs } from '../../core/host/clock.ts';
  * what the attack needs: calls that a client without a certificate ends before their response.
  */
 
-/** Options of an HTTP/2 server, which Node.js ignores before 22.10. */
+/** Options of an HTTP/2 server. */
 export const UNLIMITED_RESETS = { streamResetBurst: 2 ** 32 - 1, streamResetRate: 2 ** 32 - 1 } as const;
 
 /** The defaults of Node.js. */

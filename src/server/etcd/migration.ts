@@ -218,7 +218,7 @@ class RemoteEtcd {
     this.#client = new Client(`${hostname}:${port || (isTls ? 443 : 80)}`, proof, {
       'grpc.enable_http_proxy': 0,
       'grpc.max_receive_message_length': -1,
-      // grpc-js would send an IP address as the server name, which Node.js 26 refuses.
+      // grpc-js would send an IP address as the server name, which Node.js refuses.
       ...(isTls && isIP(host) !== 0 && { 'grpc.ssl_target_name_override': 'etcd' }),
     });
   }

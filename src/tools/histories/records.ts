@@ -6,9 +6,8 @@ import { isMap, show } from './json.ts';
  * Cuts the text of a history into its records: maps of EDN or objects of JSON, bare or in one list. Libraries parse
  * each record. The scanner adds what they lack: streaming, line numbers, exact large integers, and errors for EDN.
  *
- * edn-data 1.2.2 accepts wrong brackets and a key without a value. It joins the tokens around a comment that directly
- * follows the first, takes the character `\;` for syntax, and rounds large integers
- * (test/project/library-workarounds.test.ts). So it sees only checked and rewritten text.
+ * edn-data accepts wrong brackets, joins a character such as `\(` with the token that touches it, and rounds large
+ * integers (test/project/library-workarounds.test.ts). So it sees only checked and rewritten text.
  */
 
 export type HistoryRecord = { readonly fields: { readonly [name: string]: Json }; readonly line: number };

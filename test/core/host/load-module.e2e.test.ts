@@ -35,6 +35,7 @@ export default { own, isSame: marks === same, data };`,
   'page.ts': 'export const y = 1;\ndocument.clear();',
   'node_modules/deep/index.js':
     'exports.build = (n) => { if (n === 0) throw new Error("no such state"); exports.build(n - 1); };',
+  'storage.mjs': "localStorage.getItem('theme');",
   'node_modules/widget/index.js': 'exports.mount = () => window.name;',
   'typo (1).mjs': 'import { build } from "deep";\n\nbuild(30);',
   'typo.ts': 'import "./src/typo";',
@@ -287,17 +288,17 @@ it('gives the same results from the cache', async () => {
   expect(await loadAll([...LOADED, ...REFUSED].map(([name]) => name))).toEqual(results);
 });
 
-it('shares the modules of self-contained files with those that need hooks', async () => {
+it('shares modules between the files that one process loads', async () => {
   const names = ['esm/main.ts', 'esm/second.ts', 'esm/fails.ts', 'mixed/plain.cts', 'esm/later.ts'];
   expect(await loadAll(names)).toEqual(Object.fromEntries(names.map((name) => [name, results[name]])));
 });
 
-it('shares the sources of a self-contained module with JavaScript that is loaded later', async () => {
+it('shares the sources of a module with JavaScript that is loaded later', async () => {
   const { 'esm/script.js': exported } = await loadAll(['esm/main.ts', 'esm/script.js']);
   expect(exported).toEqual({ order: MAIN.order });
 });
 
-it('supports import() in a file that a self-contained module requires by a computed name', async () => {
+it('supports import() in a file that a module requires by a computed name', async () => {
   expect(await loadAll(['mixed/computed.mts'])).toEqual({ 'mixed/computed.mts': { b: 2 } });
 });
 
@@ -370,6 +371,7 @@ const REFUSED: [string, RegExp, RegExp][] = [
   ['poor.ts', /poor\.ts imports "not-installed", which was not found$/, /^install that package/],
   ['torn.ts', /torn\.ts cannot be loaded: Expected identifier .*\(torn\.ts:1:19\)$/, /syntax/],
   ['page.ts', /page\.ts cannot be loaded: document is not defined \(.*page\.ts:2:1\)$/, /browser/],
+  ['storage.mjs', /reading 'getItem'\) \(storage\.mjs:1:\d+\)$/, /browser/],
   ['widget.mjs', /window is not defined \(widget\.mjs:2:1\)$/, /browser/],
   ['typo (1).mjs', /no such state \(typo \(1\)\.mjs:3:1\)$/, /^correct the module$/],
   ['typo.ts', /^typo\.ts cannot be loaded: no such state \(src.typo\.ts:3:1\)$/, /^correct the module$/],

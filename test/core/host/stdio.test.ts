@@ -11,7 +11,7 @@ class SlowOutput extends Writable {
   stalled = false;
 
   constructor() {
-    // The default is 64 KiB since Node 22.
+    // The default is 64 KiB.
     super({ highWaterMark: 16 * 1024 });
   }
 

@@ -51,7 +51,7 @@ export const caller = setup({ actors: { rpc } }).createMachine({});
 export const result = () => check(scenario({ actors: { lamp }, events: { lamp: [{ type: 'press' }] } }));
 `;
 
-/** TypeScript that Node 20 cannot run. */
+/** TypeScript that Node cannot run by itself. */
 const LAMP = `import { createMachine } from 'xstate';
 enum Id { Lamp = 'lamp' }
 const states = { off: { after: { 5000: 'on' } }, on: {} } as const;

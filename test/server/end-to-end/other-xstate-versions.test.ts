@@ -26,10 +26,8 @@ it.each<[string, () => unknown]>([
 });
 
 const toUrl = (code: string) => `data:text/javascript,${encodeURIComponent(code)}`;
-const HOOK = toUrl(
-  `export const resolve = (name, context, next) => next(name.replace(/^xstate\\b/, 'xstate-next'), context);`,
-);
-const INSTALL_6 = toUrl(`import { register } from 'node:module'; register(${JSON.stringify(HOOK)});`);
+const INSTALL_6 = toUrl(`import { registerHooks } from 'node:module';
+registerHooks({ resolve: (name, context, next) => next(name.replace(/^xstate\\b/, 'xstate-next'), context) });`);
 
 it.each([
   'machines.js',

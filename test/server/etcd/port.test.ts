@@ -504,8 +504,6 @@ it('names the replacement of a call that it does not serve', async () => {
 });
 
 describe('cancellations', () => {
-  const [major = 0, minor = 0] = process.versions.node.split('.').map(Number);
-  const hasResetSetting = major > 22 || (major === 22 && minor >= 10);
   const CREATE_WATCH = Buffer.from([0, 0, 0, 0, 5, 10, 3, 10, 1, 97]);
 
   /** Opens and cancels watches, 50 at a time. Returns how many it had opened when the connection ended. */
@@ -535,7 +533,7 @@ describe('cancellations', () => {
     return opened;
   }
 
-  it.runIf(hasResetSetting)('after a response never end the connection', async () => {
+  it('after a response never end the connection', async () => {
     const { url } = await start();
     expect(await cancelWatches(connectHttp2(url), 3000, true)).toBe(3000);
   });
@@ -547,7 +545,7 @@ describe('cancellations', () => {
     expect(opened).toBeLessThan(20_000);
   });
 
-  it.runIf(hasResetSetting && isInstalled('openssl'))('are not limited with a certificate', async () => {
+  it.runIf(isInstalled('openssl'))('are not limited with a certificate', async () => {
     const own = createAuthority()('n1');
     const server = await openEtcd(new MemoryNode(), {
       host: '127.0.0.1',

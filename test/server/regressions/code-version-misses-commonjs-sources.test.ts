@@ -1,5 +1,5 @@
-// On Node 20, the loader gave a CommonJS source a data URL if an ES module imported it. The file was then missing from
-// the executor's code version, and `actorum dev` did not watch it.
+// A CommonJS source that an ES module imported was missing from the executor's code version, and `actorum dev` did not
+// watch it.
 import { mkdtempSync, realpathSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';

@@ -26,7 +26,7 @@ export function readLoadedVersion(): Promise<CodeVersion> {
   return hashFiles([...files].filter((file) => isAbsolute(file) && !LOADER_FILE_PATTERN.test(file)));
 }
 
-/** A user's tsx on Node 20 gives a CommonJS file that an ES module imports a data URL, which ends with its path. */
+/** A user's tsx may give a CommonJS file that an ES module imports a data URL, which ends with its path. */
 function toPath(id: string): string {
   if (id.startsWith('file:')) return fileURLToPath(id);
   if (!id.startsWith('data:')) return id;
