@@ -16,7 +16,7 @@ import { describe, expect, it, onTestFinished, vi } from 'vitest';
 
 describe('edn-data, in src/tools/histories/records.ts', () => {
   it('accepts a wrong bracket', () => {
-    expect(parseEDNString('[[1)]')).toEqual([[1]]);
+    expect(parseEDNString('[[1)]')).toEqual([{ list: [1] }]);
   });
 
   it('rounds a 64-bit integer', () => {
