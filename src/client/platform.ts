@@ -14,7 +14,8 @@ export const randomBits = (): number => crypto.getRandomValues(new Uint32Array(1
  * With `isWeak`, the timer does not keep a process of Node running.
  */
 export function after(ms: number, run: () => void, options?: { readonly isWeak: boolean }): () => void {
-  const timer = setTimeout(run, ms);
+  // Node prints a warning for a negative delay.
+  const timer = setTimeout(run, Math.max(0, ms));
   if (options?.isWeak) (timer as { unref?(): void }).unref?.();
   return () => clearTimeout(timer);
 }

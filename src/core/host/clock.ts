@@ -29,9 +29,14 @@ export function utcText(timeMs: number): string {
   return new Date(timeMs).toJSON()?.replace(/\.\d+Z$/, 'Z') ?? 'never';
 }
 
+/** Limits a delay to the range of `setTimeout`. Node replaces any other delay with 1 ms, and prints a warning. */
+export function fitDelay(ms: number): number {
+  return Math.max(0, Math.min(ms, 2 ** 31 - 1));
+}
+
 /** Resolves after this many milliseconds, or when the signal is aborted. The process waits for it, unlike for `pause`. */
 export async function sleep(ms: number, signal?: AbortSignal): Promise<void> {
-  await timers.setTimeout(ms, undefined, signal === undefined ? {} : { signal }).catch(() => {});
+  await timers.setTimeout(fitDelay(ms), undefined, signal === undefined ? {} : { signal }).catch(() => {});
 }
 
 /** `sleepActive` sleeps in steps of this length. A step counts for at most twice as much. */
@@ -50,7 +55,7 @@ export async function sleepActive(ms: number, signal?: AbortSignal): Promise<voi
 /** Resolves after this many milliseconds. The process may end before, if it has nothing else to do. */
 export function pause(ms: number): Promise<void> {
   return new Promise((resolve) => {
-    setTimeout(resolve, ms).unref();
+    setTimeout(resolve, fitDelay(ms)).unref();
   });
 }
 
@@ -113,9 +118,8 @@ export class NamedTimers {
     for (const name of [...this.#armed.keys()]) this.clear(name);
   }
 
-  /** Node replaces a delay that does not fit into 32 bits with 1 ms, and prints a warning. */
   #checkAfter(name: string, delayMs: number) {
-    return setTimeout(() => this.#check(name), Math.min(delayMs, 2 ** 31 - 1));
+    return setTimeout(() => this.#check(name), fitDelay(delayMs));
   }
 
   #check(name: string): void {

@@ -1,5 +1,5 @@
 import type { JsonEvent } from '../../../machines/operations.ts';
-import { wallMs } from '../../core/host/clock.ts';
+import { fitDelay, wallMs } from '../../core/host/clock.ts';
 import { ChartClient } from '../../core/maelstrom/protocol/chart-client.ts';
 import { createReadings } from '../../core/maelstrom/protocol/replica.ts';
 import type { Tracer } from '../../core/trace/tracer.ts';
@@ -23,9 +23,6 @@ export type ChartConnectionOptions = {
   onError(problem: string): void;
 };
 
-/** Node fires a longer timer at once. */
-const MAX_TIMER_MS = 2 ** 31 - 1;
-
 /** A client chart in the process of the test. Its messages take the same network as those of the nodes. */
 export class ChartConnection implements ProcessClient {
   readonly id: string;
@@ -48,7 +45,7 @@ export class ChartConnection implements ProcessClient {
       isStrict: true,
       read: createReadings({ nowMs, wallMs }, () => prng.seed()),
       after(delayMs, fire) {
-        const timer = setTimeout(fire, Math.min(delayMs, MAX_TIMER_MS));
+        const timer = setTimeout(fire, fitDelay(delayMs));
         return () => clearTimeout(timer);
       },
       send: (dest, body) => network.route(id, JSON.stringify({ src: id, dest, body })),

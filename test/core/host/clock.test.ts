@@ -1,3 +1,4 @@
+import { spawnSync } from 'node:child_process';
 import { expect, it } from 'vitest';
 import { NamedTimers } from '../../../src/core/host/clock.ts';
 
@@ -33,4 +34,17 @@ it('an expired timer that is set again before it fires restarts its delay', asyn
 it('an expired timer is not postponed indefinitely', async () => {
   const timers = new NamedTimers(() => true);
   await new Promise<void>((resolve) => timers.set('election', 1, resolve));
+});
+
+// Node warns only once, so this needs a new process.
+it('a deadline that has passed fires without a warning', () => {
+  const program = `import { after } from './src/client/platform.ts';
+    import { NamedTimers, pause, sleep } from './src/core/host/clock.ts';
+    after(-5, () => console.log('client'));
+    new NamedTimers().set('late', -5, () => console.log('node'));
+    await Promise.all([pause(-5), sleep(-5)]);`;
+  const { stdout, stderr } = spawnSync(process.execPath, ['--input-type=module', '--eval', program], {
+    encoding: 'utf8',
+  });
+  expect({ stdout, stderr }).toEqual({ stdout: 'client\nnode\n', stderr: '' });
 });
