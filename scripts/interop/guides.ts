@@ -11,7 +11,7 @@ const GUIDES = {
   'examples/agent/README.md': 'npx vitest run --testTimeout 60000 --dir examples/agent',
 };
 
-/** Nothing is pinned here. npm picks the newest versions that support the running Node, so run it on the newest Node. */
+/** Nothing is pinned here, so npm picks the newest versions. */
 export const guides: Recipe = {
   async run(workspace) {
     const shell = (line: string) => workspace.run('sh', ['-c', line]);

@@ -138,7 +138,7 @@ function findMissing({ root, states }: ChartModel, drawing: Drawing): string[] {
 }
 
 export const mermaid: Recipe = {
-  packages: ['mermaid@11.17.2'],
+  packages: ['mermaid@13.0.0'],
   async run(workspace) {
     const difficult = Object.entries(DIFFICULT).map(([id, config]) => createMachine({ id, ...config }));
     const others = [...difficult, player, checkout].map((machine) => ({ machine }));

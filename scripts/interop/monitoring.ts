@@ -32,7 +32,7 @@ const run = fromPromise(async (): Promise<void> => {
 export const job = createMachine({ invoke: { src: run } });`;
 
 export const sentry: Recipe = {
-  packages: ['@sentry/node@11.27.0'],
+  packages: ['@sentry/node@11.31.0'],
   async run(workspace) {
     const { host, bodies } = await startCollector(workspace);
     writeDocumented(workspace, 'instrument.mjs', 'report.mjs');
@@ -57,10 +57,8 @@ type Span = { readonly name: string; readonly traceId: string };
 export const opentelemetry: Recipe = {
   needs: { [POSTGRES_PROGRAM]: "Debian's postgresql" },
   async run(workspace) {
-    // The versions depend on Node's, and must not meet the copy of the API that other packages install.
-    const isOld = (await workspace.run('node', ['--version'])).startsWith('v20.');
-    const [sdk, pg] = isOld ? ['0.223.3', '0.76.0'] : ['0.302.0', '0.79.1'];
-    await workspace.install(`@opentelemetry/sdk-node@${sdk}`, `@opentelemetry/instrumentation-pg@${pg}`);
+    // These must not meet the copy of the API that other packages install.
+    await workspace.install('@opentelemetry/sdk-node@0.303.0', '@opentelemetry/instrumentation-pg@0.80.0');
     const { host, bodies } = await startCollector(workspace);
     const database = await PostgresServer.start();
     workspace.defer(() => void database.end());

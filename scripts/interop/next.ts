@@ -18,7 +18,7 @@ export const next: Recipe = {
     'react@19.3.1',
     'react-dom@19.3.1',
     'typescript@6.0.3',
-    '@types/react@19.2.2',
+    '@types/react@19.3.5',
     '@types/node@26.6.13',
   ],
   async run(workspace) {

@@ -46,7 +46,7 @@ const MOUNTS = {
 } as const;
 
 export const servers: Recipe = {
-  packages: ['express@5.3.0', 'hono@4.13.28', '@hono/node-server@2.1.13', 'esbuild@0.28.2'],
+  packages: ['express@5.3.0', 'hono@5.0.9', '@hono/node-server@2.2.0', 'esbuild@0.28.2'],
   async run(workspace) {
     workspace.write('poll.ts', POLL);
     writeDocumented(workspace, 'node.ts');
