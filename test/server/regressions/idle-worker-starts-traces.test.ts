@@ -1,16 +1,12 @@
 // An instrumented pg driver started a trace for each poll of a worker, ten times a second.
-import { context, trace } from '@opentelemetry/api';
-import { NodeTracerProvider } from '@opentelemetry/sdk-trace-node';
-import { expect, it, onTestFinished } from 'vitest';
+import { trace } from '@opentelemetry/api';
+import { expect, it } from 'vitest';
 import { createLogger } from '../../../src/core/host/log.ts';
 import { Database } from '../../../src/server/stores/postgres/database.ts';
+import { registerTracing } from '../../support/tracing.ts';
 
 it("the SDK records no span for a worker's own statements, but does for their caller", async () => {
-  new NodeTracerProvider().register({ propagator: null });
-  onTestFinished(() => {
-    trace.disable();
-    context.disable();
-  });
+  registerTracing();
   const isRecording = () => trace.getTracer('pg').startSpan('query').isRecording();
   const store = { totalCount: 0, connect: () => Promise.reject(new Error(`recording: ${isRecording()}`)) };
   const database = new Database({

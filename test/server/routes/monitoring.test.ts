@@ -2,8 +2,7 @@ import { spawnSync } from 'node:child_process';
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { context, propagation, SpanKind, SpanStatusCode, trace } from '@opentelemetry/api';
-import { InMemorySpanExporter, NodeTracerProvider, SimpleSpanProcessor } from '@opentelemetry/sdk-trace-node';
+import { SpanKind, SpanStatusCode, trace } from '@opentelemetry/api';
 import { afterEach, describe, expect, it, vi } from 'vitest';
 import { type AnyStateMachine, createMachine, fromCallback, fromPromise, sendTo, setup } from 'xstate';
 import { traceRequest } from '../../../src/server/actors/step/actor-monitor.ts';
@@ -11,6 +10,7 @@ import { type EmbeddedNode, type NodeOptions, startNode } from '../../../src/ser
 import { freePorts } from '../../support/ports.ts';
 import { isInstalled } from '../../support/programs.ts';
 import { ignoreStalls } from '../../support/stalls.ts';
+import { registerTracing } from '../../support/tracing.ts';
 import { STEP_TIMEOUT_MS } from '../in-process.ts';
 import { leaderOf } from '../served-cluster.ts';
 
@@ -44,7 +44,6 @@ function fail(): never {
 
 afterEach(async () => {
   await stopAll();
-  for (const api of [trace, context, propagation]) api.disable();
   vi.restoreAllMocks();
   rmSync(directory, { recursive: true, force: true });
 });
@@ -186,8 +185,7 @@ describe('spans', () => {
   });
 
   function register() {
-    const exporter = new InMemorySpanExporter();
-    new NodeTracerProvider({ spanProcessors: [new SimpleSpanProcessor(exporter)] }).register();
+    const exporter = registerTracing();
     const spans = () => exporter.getFinishedSpans();
     /** The names of a span and of its ancestors; the id of one that is not known. */
     const pathOf = (id: string | undefined): string[] => {
