@@ -103,7 +103,7 @@ describe('pause', () => {
     await restart();
     await client.actor('sender', 's').send({ type: 'TELL', text: 2 });
     await expect(actor.send({ type: 'NOTE', text: 0 })).rejects.toThrow('job a is paused; resume it first');
-    await setTimeout(((await actor.getSnapshot())?.timers[0]?.due ?? 0) + 100 - Date.now());
+    await setTimeout(Math.max(0, ((await actor.getSnapshot())?.timers[0]?.due ?? 0) + 100 - Date.now()));
     expect(await actor.getSnapshot()).toMatchObject({
       index: paused.index,
       accepts: [],
