@@ -138,15 +138,10 @@ describe('actorum check', () => {
     }
     const vitest = () => {
       const program = join(ROOT, 'node_modules/vitest/vitest.mjs');
-      const { stdout } = spawnSync(
-        process.execPath,
-        [program, 'run', '--root', folder, '--reporter=json', '--no-isolate', '--maxWorkers=1'],
-        {
-          encoding: 'utf8',
-          cwd: folder,
-        },
-      );
-      const { numPassedTests, numFailedTests } = JSON.parse(stdout.slice(stdout.indexOf('{')));
+      const report = file('report.json', '');
+      const options = ['--reporter=json', `--outputFile=${report}`, '--no-isolate', '--maxWorkers=1'];
+      spawnSync(process.execPath, [program, 'run', '--root', folder, ...options], { cwd: folder });
+      const { numPassedTests, numFailedTests } = JSON.parse(readFileSync(report, 'utf8'));
       return [numPassedTests, numFailedTests];
     };
     expect(vitest()).toEqual([0, 3]);
