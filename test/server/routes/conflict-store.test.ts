@@ -471,9 +471,12 @@ describe('maintenance', () => {
     const { sync } = DurableDisk.prototype;
     const held: (() => void)[] = [];
     const spy = vi.spyOn(DurableDisk.prototype, 'sync');
-    // The first sync is that of n1.
+    const write = vi.spyOn(DurableDisk.prototype, 'write');
+    onTestFinished(() => write.mockRestore());
     spy.mockImplementation(function (this: DurableDisk<unknown>, done) {
-      if (this === spy.mock.contexts[0]) held.push(() => sync.call(this, done));
+      // Either node may sync first, but n1 stores the first key.
+      const first = write.mock.calls.findIndex(([one]) => one.type === 'store' && one.changes.length > 0);
+      if (this === write.mock.contexts[first]) held.push(() => sync.call(this, done));
       else sync.call(this, done);
     });
     try {
