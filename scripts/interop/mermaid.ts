@@ -112,8 +112,8 @@ const RENDER = `async (diagram) => {
   document.body.innerHTML = (await mermaid.render('diagram', diagram)).svg;
   const textsOf = (selector) => [...document.querySelectorAll(selector)].map((element) => element.textContent);
   return {
-    titles: [...document.querySelectorAll('.node, .cluster-label')].map((box) => box.querySelector('.nodeLabel')?.textContent),
-    texts: textsOf('foreignObject'),
+    titles: [...document.querySelectorAll('.node, .statediagram-cluster')].map((box) => box.querySelector('text')?.textContent),
+    texts: textsOf('text'),
   };
 }`;
 
@@ -122,7 +122,8 @@ type Drawing = { readonly titles: readonly string[]; readonly texts: readonly st
 /** The states and transitions that a drawing lacks. Each drawn text counts for only one of them. */
 function findMissing({ root, states }: ChartModel, drawing: Drawing): string[] {
   const missing: string[] = [];
-  const unspaced = (text: string) => printable(text).replace(/\s/g, '');
+  // Mermaid drops the invisible character DEL.
+  const unspaced = (text: string) => printable(text).replace(/[\s\p{Cc}]/gu, '');
   const titles = drawing.titles.map((title) => unspaced(title ?? ''));
   for (const { key } of states.filter(({ type }) => type !== 'history')) {
     if (titles.includes(unspaced(key))) titles.splice(titles.indexOf(unspaced(key)), 1);
