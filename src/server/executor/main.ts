@@ -35,16 +35,12 @@ import { loadMachines } from './load-machines.ts';
 const LOOP_TURN_MS = 100;
 /** The delay between the node's `finish` message and the exit. It is longer if the user has SIGTERM handlers. */
 const EXIT_MS = { withoutHandlers: 20, withHandlers: 700 } as const;
-/** The time within which a signal for all processes is assumed to reach the node, too. */
-const SIGNAL_MS = 250;
 
 const settings = fromJson(process.argv.splice(2)[0]!) as ExecutorSettings;
 const sendToNode = process.send!.bind(process);
 const writeNote = (note: ExecutorNote) => void writeSync(NOTES_FD, `${JSON.stringify(note)}\n`);
 const timers = new NamedTimers();
 const ignore = () => {};
-/** The messages that `delayMessages` holds back, or null if messages are sent at once. */
-let delayed: FromExecutor[] | null = null;
 let isFinishing = false;
 
 // Hide `process.send`, or libraries would assume that their own parent process is listening, and use it.
@@ -52,8 +48,8 @@ Reflect.deleteProperty(process, 'send');
 // Stop user code from closing the IPC channel. The executor would get no more steps, yet still respond to pings.
 process.disconnect = ignore;
 // A service manager may signal all processes. The user's handlers must run only after the node has drained this one.
-interceptSignal('SIGTERM', delayMessages);
-interceptSignal('SIGINT', delayMessages);
+interceptSignal('SIGTERM', reportSignal);
+interceptSignal('SIGINT', reportSignal);
 // SIGHUP tells the node to reload its credentials, which must not interrupt any invocation.
 process.on('SIGHUP', ignore);
 process.title = 'actorum executor';
@@ -70,19 +66,11 @@ await loadMachines(settings.files)
   });
 
 function send(message: FromExecutor): void {
-  if (delayed === null) sendToNode(message);
-  else delayed.push(message);
+  sendToNode(message);
 }
 
-/** A signal also ends the programs that promises have started. The node must hear of the stop before those failures. */
-function delayMessages(): void {
-  if (delayed !== null) return;
-  const messages: FromExecutor[] = [];
-  delayed = messages;
-  timers.set('signal', SIGNAL_MS, () => {
-    delayed = null;
-    for (const message of messages) send(message);
-  });
+function reportSignal(): void {
+  send({ type: 'signalled' });
 }
 
 /** Returns a hook that also sends a copy of each error to the `onError` option of `startNode`. */

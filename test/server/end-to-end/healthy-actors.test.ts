@@ -1,6 +1,7 @@
 import { rmSync, writeFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { pathToFileURL } from 'node:url';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { connect } from '../../../src/client/index.ts';
@@ -13,6 +14,7 @@ import { leaderOf, ServedCluster } from '../served-cluster.ts';
 
 const PATIENCE = { timeout: 100_000, interval: 100 };
 const HEALTHY = 'test/server/support/healthy.ts';
+const STALL_ON_OUTPUT = new URL('../support/stall-on-output.mjs', import.meta.url);
 
 /** Writes a module whose actors store `price` from an imported file. It does not load while the file `outage` exists. */
 function writeRelease(directory: string, id: string) {
@@ -79,6 +81,35 @@ describe.each(STORES)('on %s', { timeout: 300_000 }, (store) => {
     await expect.poll(listStates, PATIENCE).not.toContain('working');
     expect(await listStates()).toEqual(['succeeded', 'succeeded']);
     expect(output().match(/query in/g)).toHaveLength(1);
+  });
+
+  it.runIf(SOAK || store === 'Raft')('SIGTERM fails no promise of a node that notices it late', async () => {
+    const { nodes, client, start, listStates } = await plan(['n1']);
+    const [gate, stall] = [join(nodes.directory, 'gate'), join(nodes.directory, 'stall')];
+    const output = () => nodes.output('n1');
+    vi.stubEnv('STALL_FILE', stall);
+    vi.stubEnv('NODE_OPTIONS', `${process.env.NODE_OPTIONS ?? ''} --import=${STALL_ON_OUTPUT}`);
+    await start('n1', HEALTHY).finally(() => vi.unstubAllEnvs());
+    for (const work of ['query', 'convert']) {
+      await client.actor('healthy', work).send({ type: 'WORK', work, gate });
+      await expect.poll(output, PATIENCE).toContain(`${work} in`);
+    }
+
+    // The node finds output and a report in one poll, and stalls between them. It sees signals only in its next poll.
+    nodes.pause('n1');
+    for (const file of [stall, gate]) writeFileSync(file, '');
+    await sleep(500);
+    nodes.resume('n1');
+    await expect.poll(output, PATIENCE).toContain('the node stalls');
+    const stopped = nodes.stop('n1');
+    process.kill(-Number(/convert in (\d+)/.exec(output())?.[1]), 'SIGTERM');
+    await sleep(1000);
+    rmSync(stall);
+    expect(await stopped).toBe(0);
+
+    await start('n1', HEALTHY);
+    await expect.poll(listStates, PATIENCE).not.toContain('working');
+    expect(await listStates()).toEqual(['succeeded', 'succeeded']);
   });
 
   it.runIf(SOAK || store === 'Raft')('promises that exceed the heap together all finish', async () => {

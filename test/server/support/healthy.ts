@@ -21,6 +21,7 @@ const WORK = {
     process.stdout.write(`query in ${process.pid}\n`);
     while (!existsSync(gate)) await sleep(20);
     if (!isPoolOpen) throw new Error('the pool is closed');
+    process.stdout.write('the query has ended\n');
   },
   /** Waits for a program, unless the file `gate` exists. */
   async convert(gate: string) {

@@ -39,6 +39,8 @@ const MAX_LINE_BYTES = 1024 * 1024;
 const OUTPUT_THROTTLE = { lines: 200, restMs: 10 } as const;
 /** How long to wait for the executor's sockets to close after its exit. A detached subprocess can keep them open. */
 const SOCKET_CLOSE_TIMEOUT_MS = 100;
+/** The time within which a signal for all processes is assumed to reach the node, too. */
+const SIGNAL_MS = 250;
 
 /** The node's handle to one executor child process. It relays messages and output, and reports why it ended. */
 export class ExecutorProcess implements ExecutorLink {
@@ -46,6 +48,8 @@ export class ExecutorProcess implements ExecutorLink {
   readonly #codec = new NodeCodec();
   #listener: ProcessListener;
   #loaded: FromExecutor | null = null;
+  /** The reports that wait after a signal, or null if reports are passed on at once. */
+  #held: FromExecutor[] | null = null;
   /** The reason for the process's exit, if it is known from the process, from its watchdog, or from `kill`. */
   #ending: ExecutorEnding | null = null;
   #runningLabel = IDLE;
@@ -137,7 +141,9 @@ export class ExecutorProcess implements ExecutorLink {
 
   #receive(message: FromExecutor): void {
     if (this.#hasEnded) return;
-    if (message.type === 'reports')
+    if (message.type === 'signalled') this.#holdReports();
+    else if (message.type === 'reports' && this.#held !== null) this.#held.push(message);
+    else if (message.type === 'reports')
       this.#listener.onReports(message.reports.map((report) => this.#codec.decode(report)));
     else if (message.type === 'loaded') {
       this.#loaded = message;
@@ -147,6 +153,22 @@ export class ExecutorProcess implements ExecutorLink {
       this.#ending = { reason: `${message.message}; ${message.hint}`, suspect: null, isCertain: true };
       this.#listener.onRefusal(message);
     }
+  }
+
+  /**
+   * A signal also ends the programs that promises have started, and the node must begin its shutdown before it hears of
+   * those failures. The wait is on the node's own event loop, because a stalled node sees its signal late.
+   */
+  #holdReports(): void {
+    if (this.#held !== null) return;
+    const held: FromExecutor[] = [];
+    this.#held = held;
+    void sleep(SIGNAL_MS)
+      .then(yieldToEventLoop)
+      .then(() => {
+        this.#held = null;
+        for (const message of held) this.#receive(message);
+      });
   }
 
   #readWatchdogLines(lines: readonly string[]): void {

@@ -41,7 +41,9 @@ export type FromExecutor =
   | { readonly type: 'loaded'; readonly outline: Outline; readonly version: CodeVersion }
   /** Reports that the user's modules are invalid, with the message and hint of the `UsageError`. */
   | { readonly type: 'refused'; readonly message: string; readonly hint: string }
-  | { readonly type: 'reports'; readonly reports: readonly EncodedReport[] };
+  | { readonly type: 'reports'; readonly reports: readonly EncodedReport[] }
+  /** Reports that the executor has received SIGTERM or SIGINT, and goes on running. */
+  | { readonly type: 'signalled' };
 
 export type ExecutorNote =
   /** The label of the task that the executor has just switched to. */
