@@ -65,7 +65,8 @@ const BULK_PAGE = 200;
 /**
  * The actors that match a filter, sorted by the UTF-8 bytes of their ids. Created by `cluster.actors`.
  *
- * Bulk operations are not atomic: each actor takes its own step. If one fails, call it again.
+ * Bulk operations are not atomic: each actor takes its own step. If one fails, call it again. With a `limit`, that
+ * selects further actors, so the client does not retry after an unknown outcome.
  */
 export class ActorList<M extends AnyStateMachine = AnyStateMachine> extends List<ListedActor<M>> {
   readonly #connection: ClientConnection;
@@ -176,6 +177,8 @@ export class ActorList<M extends AnyStateMachine = AnyStateMachine> extends List
     const { key, path } = this.#target;
     const content = bodyOf({ ...checked.state, action }, 'state');
     const { limit = Number.POSITIVE_INFINITY } = this.#options;
+    // A repeated request selects again, so it would change other actors in place of those that have left the filter.
+    const scheduling = { lane: 'slow writes', isUnrepeatable: Number.isFinite(limit) } as const;
     const refused: BulkResult['refused'][number][] = [];
     let changed = 0;
     let current = 0;
@@ -192,7 +195,7 @@ export class ActorList<M extends AnyStateMachine = AnyStateMachine> extends List
         isAlone: true,
         ...content,
       } as const;
-      const reply = await perform(this.#connection, request, { signal, deadlineMs }, { lane: 'slow writes' });
+      const reply = await perform(this.#connection, request, { signal, deadlineMs }, scheduling);
       const page = reply.body as unknown as BulkResult & { readonly next: string | null };
       changed += page.changed;
       current += page.current ?? 0;

@@ -42,6 +42,8 @@ export type Scheduling = {
   readonly series?: Placement['series'];
   /** That of an operation with several requests, which also closes it. */
   readonly lifetime?: Lifetime;
+  /** Whether a repetition could change more than the first attempt, in spite of its `Idempotency-Key`. */
+  readonly isUnrepeatable?: boolean;
 };
 
 /**
@@ -99,7 +101,7 @@ export async function perform(
       }
       state = { ...state, attempts: state.attempts + 1 };
       const mayShare = batch && !request.isAlone && !repeatsAlone(state.last?.failure, batches.isCrowded);
-      const isUnrepeatable = isWrite && named === undefined && !hasOwnKey;
+      const isUnrepeatable = scheduling.isUnrepeatable || (isWrite && named === undefined && !hasOwnKey);
       const { leftMs } = lifetime;
       const attempt = session.addToken(
         addLimits(request, leftMs, state.expiresAtMs, route.maySettle),
