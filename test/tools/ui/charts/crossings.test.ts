@@ -66,6 +66,38 @@ it('draws a transition of a region to its own inner state and to that of another
   expect(listCrossedTexts(await drawChart(machine))).toEqual([]);
 });
 
+it('gives a state one arrow to itself, also if some of its transitions have further targets', async () => {
+  const machine = createMachine({
+    id: 'editor',
+    type: 'parallel',
+    states: {
+      text: {
+        initial: 'open',
+        states: {
+          open: {
+            on: {
+              save: 'open',
+              undo: 'open',
+              reset: { target: ['open', '#editor.panel.closed'] },
+              help: { target: ['open', '#editor.panel.shown'] },
+            },
+          },
+        },
+      },
+      panel: { initial: 'closed', states: { closed: {}, shown: {} } },
+    },
+  });
+  const svg = await drawChart(machine);
+  expect(listCrossedTexts(svg)).toEqual([]);
+  expect([...svg.matchAll(/data-to="([^"]*)" data-event="([^"]*)"/g)].map((found) => found.slice(1))).toEqual(
+    [
+      ['editor.text.open', 'save undo reset help'],
+      ['editor.panel.closed', 'reset'],
+      ['editor.panel.shown', 'help'],
+    ],
+  );
+});
+
 /** A state. Its parent and its targets are positions in the list of states, modulo the number of choices. */
 const states = fc.record({
   parent: fc.nat(),

@@ -68,8 +68,19 @@ export function measureArrows({ root }: ChartModel): number {
   );
 }
 
-/** Groups the transitions of a state by their targets. */
-function groupsOf({ transitions }: StateModel): [readonly string[], TransitionModel[]][] {
-  const leaving = transitions.filter(({ targets }) => targets.length > 0);
-  return groups(leaving, ({ targetIds }) => targetIds.join(' ')).map(([, all]) => [all[0]!.targetIds, all]);
+/**
+ * Groups the transitions of a state by their targets. A state has at most one arrow to itself, because the library draws
+ * a second one through the label of the first. So a transition to its source and to other states is in two groups.
+ */
+function groupsOf({ id, transitions }: StateModel): [readonly string[], TransitionModel[]][] {
+  const parts = transitions.flatMap((transition) => {
+    const { targetIds } = transition;
+    return [targetIds.includes(id) ? [id] : [], targetIds.filter((target) => target !== id)]
+      .filter((targets) => targets.length > 0)
+      .map((targets) => ({ targets, transition }));
+  });
+  return groups(parts, ({ targets }) => targets.join(' ')).map(([, all]) => [
+    all[0]!.targets,
+    all.map(({ transition }) => transition),
+  ]);
 }
