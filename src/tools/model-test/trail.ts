@@ -161,12 +161,14 @@ export class Trail {
         return isPromise(call.child, via!.from.state) ? [{ ...call, isLate: true }] : [];
       return running.some((one) => one.id === id) && endedChildOf(via!.event.type) !== id ? [call] : [];
     });
-    for (const [index, { id, isReplaced }] of pendingOf(state).last.children.entries()) {
+    const { children } = pendingOf(state).last;
+    for (const [index, { id }] of children.entries()) {
       const started = outcome.started[index]!;
       const child = running.find((one) => one.id === id);
       const isRpc = asObject(child?.logic).id === 'rpc';
       this.started.push({ ...started, isRpc, isPromise: child !== undefined && isPromise(child, state) });
-      if (child && !isReplaced)
+      // An event that the machine sends to itself can restart an invocation within the step. Only the newest one runs.
+      if (child && index === children.findLastIndex((one) => one.id === id && !one.isReplaced))
         calls.push({ actor: started.actor, call: started.call, child, isLate: false });
     }
     this.calls = calls;

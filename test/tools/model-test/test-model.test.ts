@@ -10,6 +10,7 @@ import {
   emit,
   fromCallback,
   fromPromise,
+  sendTo,
 } from 'xstate';
 import { checkout } from '../../../examples/checkout.ts';
 import { CheckoutForm } from '../../../examples/checkout-page/checkout-form.ts';
@@ -279,6 +280,28 @@ describe('a machine as the implementation', () => {
       await expect(testModel({ machine: checkout, implementation: machine }), name).rejects.toThrow(
         'differs',
       );
+  });
+
+  it('ends the newer call, if an event to itself has restarted an invocation within a step', async () => {
+    const retry = sendTo(({ self }) => self, { type: 'retry' });
+    const loading = {
+      invoke: { src: 'load', onDone: 'shown' },
+      on: { retry: { target: 'loading', reenter: true } },
+    };
+    const machine = create(
+      {
+        initial: 'idle',
+        states: { idle: { on: { go: { target: 'loading', actions: retry } } }, loading, shown: {} },
+      },
+      { actors: { load: fromPromise(() => new Promise(() => {})) } },
+    );
+    const { uncovered } = await testModel({
+      machine,
+      implementation: machine,
+      outputs: { load: [1] },
+      errors: { load: [] },
+    });
+    expect(uncovered).toEqual([]);
   });
 
   it('must emit the same events', async () => {
