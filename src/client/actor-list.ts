@@ -65,8 +65,9 @@ const BULK_PAGE = 200;
 /**
  * The actors that match a filter, sorted by the UTF-8 bytes of their ids. Created by `cluster.actors`.
  *
- * Bulk operations are not atomic: each actor takes its own step. If one fails, call it again. With a `limit`, that
- * selects further actors, so the client does not retry after an unknown outcome.
+ * Bulk operations are not atomic: each actor takes its own step. If one without a `limit` fails, call it again.
+ * With a `limit`, another call selects further actors. The client therefore does not retry after an unknown outcome,
+ * and you should `count()` before you do.
  */
 export class ActorList<M extends AnyStateMachine = AnyStateMachine> extends List<ListedActor<M>> {
   readonly #connection: ClientConnection;
