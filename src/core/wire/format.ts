@@ -6,12 +6,12 @@ import { invariant } from '../../../machines/assert.ts';
  * data directories, rows and functions in PostgreSQL, and messages between nodes. Backups and exports have versions of
  * their own. docs/storage.md#change-a-released-format explains how to change it.
  */
-export const FORMAT = 26;
+export const FORMAT = 27;
 /**
  * The `FORMAT` of the previous release. It is the oldest format that this release writes, and the oldest one of a node
  * that it runs beside.
  */
-export const PREVIOUS_FORMAT = 25;
+export const PREVIOUS_FORMAT = 26;
 /** The oldest format of stored data that this release opens. It never rises. */
 export const OLDEST_FORMAT = 18;
 
