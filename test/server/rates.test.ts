@@ -1,8 +1,6 @@
-import { expect, it, onTestFinished, vi } from 'vitest';
+import { expect, it, onTestFinished } from 'vitest';
 import { fromPromise, setup } from 'xstate';
-import { ClusterFormat } from '../../src/core/wire/format.ts';
 import { ActorTypes } from '../../src/server/actors/model/actor-types.ts';
-import { warnOfIgnoredRates } from '../../src/server/start/ignored-rates.ts';
 import { startTestNode } from '../../src/server/testing/test-node/index.ts';
 import { describeWait } from '../../src/server/util/wait-text.ts';
 import { RaftCluster } from './stores/raft/raft-cluster.ts';
@@ -106,21 +104,6 @@ it.each([
       hint: expect.stringContaining('{ starts, periodMs }, with whole numbers'),
     }),
   );
-});
-
-it('is reported while the previous release may own actors', async () => {
-  vi.useFakeTimers();
-  onTestFinished(() => void vi.useRealTimers());
-  const [format, warn] = [new ClusterFormat(25), vi.fn()];
-  const types = new ActorTypes([
-    { name: 'mail', machine: createJob({ rate: { starts: 1, periodMs: 1 } }) },
-    { name: 'plain', machine: createJob({}) },
-  ]);
-  onTestFinished(warnOfIgnoredRates(types, format, { warn } as never));
-  await vi.advanceTimersByTimeAsync(60_000);
-  format.raise(26);
-  await vi.advanceTimersByTimeAsync(HOUR_MS);
-  expect(warn.mock.calls).toEqual([[expect.stringContaining('the rates of mail may be exceeded')]]);
 });
 
 it('a queue keeps its order through leaders whose clocks are ever further behind', async () => {

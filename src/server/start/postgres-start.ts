@@ -19,7 +19,6 @@ import { formatHostAndPort, readHostAndPort } from '../transport/sockets.ts';
 import { openTcp, type TcpOptions } from '../transport/tcp.ts';
 import { derive } from '../util/live.ts';
 import type { Closers } from './closers.ts';
-import { warnOfIgnoredRates } from './ignored-rates.ts';
 import { logFormatRaises, logNotice, openInterface, type Started, type UserCode } from './running-node.ts';
 
 /** How long a worker keeps serving after it has left the cluster, to give the other workers time to notice. */
@@ -101,7 +100,6 @@ export async function startWorker(
   );
   const server = await openInterface(options, postgresBackend(parts), code, log);
   closers.add(server.close);
-  closers.add(warnOfIgnoredRates(types, database.format, log));
   if (typeof first === 'string') address.next(first);
   else void awaitDatabase(first, connect, worker, log).then((found) => address.next(found));
   let isClosed = false;

@@ -25,7 +25,6 @@ import { type Invitation, readSavedInvitation } from '../stores/saved-invitation
 import { formatHostAndPort } from '../transport/sockets.ts';
 import type { Closers } from './closers.ts';
 import { openDataDirectory, openDiskOf } from './data-directory.ts';
-import { warnOfIgnoredRates } from './ignored-rates.ts';
 import { listMemberNames, openTransport } from './peer-port.ts';
 import { logNotice, openInterface, type SharedByPorts, type Started, type UserCode } from './running-node.ts';
 import {
@@ -194,7 +193,6 @@ async function openRaftPorts(
   const etcd = await openEtcdPort(options, node, log, shared);
   let http: HttpServer | undefined;
   closers.add(() => Promise.all([http?.close(), etcd?.close()]));
-  closers.add(warnOfIgnoredRates(code.types, format, log));
   http = await openInterface(options, raftBackend(node, format), code, log, {
     ...shared,
     etcdMetrics: etcd?.metrics,
