@@ -5,7 +5,6 @@ import { WORKLOADS, type Workload } from '../../machines/workloads.ts';
 import type { Requests } from '../../src/core/maelstrom/protocol/messages.ts';
 import { SOLUTIONS } from '../../src/core/maelstrom/solutions.ts';
 import { checkCommand } from '../../src/tools/cli/check.ts';
-import { simCommand } from '../../src/tools/cli/sim.ts';
 import { WORKLOAD_NAMES } from '../../src/tools/workloads/index.ts';
 import { runCommand } from '../support/command.ts';
 import { SOAK } from '../support/more.ts';
@@ -20,19 +19,19 @@ const MISTAKES = {
   'pn-counter': 'wrong-count',
   kafka: 'inconsistent-offsets',
   'txn-rw-register': 'G1b',
-  'txn-list-append': 'incompatible-order',
+  'txn-list-append': 'G-single-realtime',
 };
 
-// After a change to the simulator, `npx vitest run lessons.test -u` updates the pages.
+// After a change to the checker's output, `npx vitest run lessons.test -u` updates the pages.
 it.each(Object.entries(MISTAKES))(
   'the lesson %s quotes the failure of its naive chart',
   async (name, mistake) => {
     const file = resolve(`docs/learn/${name}.md`);
     const page = readFileSync(file, 'utf8');
-    const [command, ...args] = /^npx actorum (.*naive.*)/m.exec(page)?.[1]?.split(' ') ?? [];
-    const { status, stdout } = await runCommand(command === 'sim' ? simCommand : checkCommand, args);
+    const args = /^npx actorum check (.*naive.*)/m.exec(page)?.[1]?.split(' ') ?? [];
+    const { status, stdout } = await runCommand(checkCommand, args);
     expect({ status, stdout }).toEqual({ status: 1, stdout: expect.stringContaining(mistake) });
-    const excerpt = command === 'sim' ? /(?<=^FAILED.*?\. ).+(?= \(seed)/m : /^ +1 .*?(?=\n\nSearched)/ms;
+    const excerpt = /^ +1 .*?(?=\n\nSearched)/ms;
     const quoted = page.replace(/(?<=```\n\n```text\n)[^`]*/, `${excerpt.exec(stdout)?.[0]}\n`);
     await expect(quoted).toMatchFileSnapshot(file);
   },
