@@ -8,6 +8,7 @@ const BENCHMARKS = new Map([
   ['bugs', 'the runs and the CPU time until the simulator finds classic bugs'],
   ['check', 'the model checker beside Spin'],
   ['models', 'the planted bugs that testModel finds, beside pathsOf and xstate/graph'],
+  ['mutants', 'the mutants of correct protocols that sim, check and testModel notice'],
   ['peers', 'the server beside etcd, DBOS and XState with a row per actor'],
   ['flood', 'a client with a token, while others flood each port of the leader'],
   ['overload', 'goodput and unknown outcomes beyond the capacity of the server'],
