@@ -6,7 +6,7 @@ import type { Recipe } from './workspace.ts';
 /** For each guide with an install line: the command that uses its packages. */
 const GUIDES = {
   'docs/getting-started.md': 'npx vitest run --testTimeout 60000 --dir examples/order',
-  'docs/test-your-machines.md': 'npx tsx turnstile.test.ts',
+  'docs/reference/paths.md': 'npx tsx turnstile.test.ts',
   'docs/first-app.md': 'npx vitest run --testTimeout 60000 --dir examples/billing',
   'examples/agent/README.md': 'npx vitest run --testTimeout 60000 --dir examples/agent',
 };
@@ -16,7 +16,7 @@ export const guides: Recipe = {
   async run(workspace) {
     const shell = (line: string) => workspace.run('sh', ['-c', line]);
     workspace.write('package.json', '{"type": "module"}');
-    workspace.write('turnstile.test.ts', readBlock('test-your-machines.md', "'fast-check'"));
+    workspace.write('turnstile.test.ts', readBlock('reference/paths.md', "'fast-check'"));
     const filter = (path: string) => !path.endsWith('node_modules');
     cpSync('examples', join(workspace.dir, 'examples'), { recursive: true, filter });
     for (const [page, command] of Object.entries(GUIDES)) {

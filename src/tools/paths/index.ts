@@ -1,7 +1,7 @@
 /**
  * Generates tests from charts: every path and long random walks through a chart, checked by a reference
  * implementation. Measures how much of the chart they cover, and whether they notice mutants of it. The results of
- * actors and the ends of delays are steps of the paths. docs/test-your-machines.md shows how.
+ * actors and the ends of delays are steps of the paths. docs/reference/paths.md shows how.
  * @module
  */
 

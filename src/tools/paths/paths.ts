@@ -43,7 +43,7 @@ export type Paths<M extends AnyStateMachine> = {
  * Returns paths that together take every transition of a machine, and checks its invariants in every state. Where the
  * machine needs data that no example gives, the paths are abstract: they follow the chart, and assume the results of
  * guards. No side effect runs, and clocks and random numbers are simulated. For a protocol, it tests one node, and takes the
- * examples from `requests` and from the messages that the nodes send. See docs/test-your-machines.md.
+ * examples from `requests` and from the messages that the nodes send. See docs/reference/paths.md.
  *
  * @param misplaced XState's graph functions take their options here. It is refused, because JavaScript would ignore it
  * @throws TypeError without a machine, with a second argument, or for an unknown option or actor

@@ -10,15 +10,14 @@ const ROOT = fileURLToPath(new URL('../../..', import.meta.url));
 
 /** An example in the guide, which readers are told to copy. The others are for vitest. */
 function exampleInTheGuide(subject = 'turnstile'): string {
-  const guide = readFileSync(join(ROOT, 'docs/test-your-machines.md'), 'utf8');
+  const guide = readFileSync(join(ROOT, 'docs/reference/paths.md'), 'utf8');
   const codes = [...guide.matchAll(/^```ts\n([\s\S]*?)^```$/gm)].map(([, code]) => code);
   const example = codes.find((code) => code?.includes("from 'node:test'") && code.includes(subject));
-  if (example === undefined)
-    throw new Error('docs/test-your-machines.md should have an example for node:test');
+  if (example === undefined) throw new Error('docs/reference/paths.md should have an example for node:test');
   return example;
 }
 
-describe('the example in docs/test-your-machines.md', () => {
+describe('the example in docs/reference/paths.md', () => {
   let project: string;
 
   beforeEach(() => {
