@@ -69,12 +69,12 @@ it.each([
 });
 
 it.each([
-  ['lin-kv', { type: 'read', key: 1 }, true],
-  ['g-counter', { type: 'add', delta: 1 }, true],
-  ['echo', { type: 'echo', echo: 1 }, false],
+  ['lin-kv', { type: 'read', key: 1 }, true, ['c9', 'c1', 'c10', 'c2']],
+  ['g-counter', { type: 'add', delta: 1 }, true, ['c9', 'c10', 'c2']],
+  ['echo', { type: 'echo', echo: 1 }, false, ['c9', 'c10', 'c2']],
 ])(
-  'a restarted node of %s replies only to requests that are newer than its init',
-  async (name, request, isWarned) => {
+  'a restarted node of %s replies to no client that Maelstrom may have closed',
+  async (name, request, isWarned, served) => {
     const node = startPipedNode(['--workload', name]);
     const line = (id: number, src: string, body: object) =>
       JSON.stringify({ id, src, dest: 'n1', body: { ...body, msg_id: id } });
@@ -86,8 +86,8 @@ it.each([
     );
     await node.reply(42);
     await node.end();
-    expect(node.messages().map(({ dest }) => dest)).toEqual(['c9', 'c10', 'c2']);
-    expect(node.log).toContain('ignored the request with the id 39');
+    expect(node.messages().map(({ dest }) => dest)).toEqual(served);
+    expect(node.log.includes('dropped a reply to "c1"')).toBe(!served.includes('c1'));
     // Only a node with durable state is told to use a directory.
     expect(node.log.includes('--data-dir')).toBe(isWarned);
   },

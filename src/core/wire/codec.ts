@@ -17,7 +17,6 @@ import {
   parseWithSchema,
   unknownType,
 } from './messages.ts';
-import { type InitReceived, isFromBeforeRestart } from './node-start.ts';
 import { isPeerType, peerMessage } from './peer-messages.ts';
 import {
   type Fields,
@@ -64,8 +63,6 @@ export type Decoded =
     })
   /** A reply. Nodes send no requests that get such a reply, so it is ignored. */
   | { readonly type: 'reply' }
-  /** A request that its client sent before this node was restarted. It is ignored. */
-  | { readonly type: 'outdated'; readonly id: number }
   /** Not a valid message. */
   | { readonly type: 'garbage'; readonly warning: string };
 
@@ -88,13 +85,13 @@ const MSG_ID_RULE = `an integer from 0 to ${Number.MAX_SAFE_INTEGER}`;
  * @param text the line without its terminator
  * @param bytes its length on the wire
  * @param protocol selects the known requests
- * @param init the message that has initialized the node, if there was one
+ * @param onParsed called with the line as an object, before it is validated
  */
 export function decode(
   text: string,
   bytes: number,
   protocol: Protocol = LIN_KV,
-  init?: InitReceived,
+  onParsed?: (message: Fields) => void,
 ): Decoded {
   if (nestsTooDeep(text)) return garbage(`nested deeper than ${MAX_LINE_LEVELS} levels`, text);
   let message: unknown;
@@ -103,8 +100,7 @@ export function decode(
   } catch {
     return garbage('not JSON', text);
   }
-  if (init !== undefined && isFields(message) && isFromBeforeRestart(init, message))
-    return { type: 'outdated', id: message.id as number };
+  if (isFields(message)) onParsed?.(message);
   return decodeMessage(message, bytes, text, protocol);
 }
 

@@ -1,5 +1,5 @@
 import type { MaelstromEvent } from '../../../machines/maelstrom/events.ts';
-import { type Fields, isCount, isFields } from './values.ts';
+import { type Fields, isCount } from './values.ts';
 
 /**
  * What the `id` in the envelope of `init` shows. Maelstrom numbers all messages of a test from 0, and a test begins with
@@ -19,19 +19,18 @@ export function isFirstStart(init: InitReceived): boolean | undefined {
 }
 
 /**
- * Whether a parsed line is a request that a client sent before the `init` that has restarted this node. Maelstrom queues
- * such requests, and may have closed their clients since. It stops reading a node that replies to a closed client.
+ * Whether a client sent a request before the `init` that has restarted this node. Maelstrom queues such requests while
+ * the node is down.
  *
  * Another harness may number its messages differently, so a low id is not enough. Maelstrom also opens a new client for
  * each `init`, and names its clients c0, c1 and so on, so the request must come from an earlier client.
  */
-export function isFromBeforeRestart(init: InitReceived, { id, src, body }: Fields): boolean {
+export function isFromBeforeRestart(init: InitReceived, { id, src }: Fields): boolean {
   if (!isCount(id) || id >= (init.envelopeId ?? 0) || isFirstStart(init)) return false;
-  const isRequest = isFields(body) && body.msg_id !== undefined && body.in_reply_to === undefined;
-  return isRequest && numberOfClient(src) < numberOfClient(init.client);
+  return numberOfClient(src) < numberOfClient(init.client);
 }
 
 /** NaN for a name that is not a client's. */
-function numberOfClient(name: unknown): number {
+export function numberOfClient(name: unknown): number {
   return Number(/^c(\d+)$/.exec(String(name))?.[1]);
 }

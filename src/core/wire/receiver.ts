@@ -23,7 +23,7 @@ import {
 } from './codec.ts';
 import { LESSON_REQUESTS } from './lesson-requests.ts';
 import { keyValueProtocol, parseWithSchema, unknownType } from './messages.ts';
-import { type InitReceived, isFromBeforeRestart } from './node-start.ts';
+import type { InitReceived } from './node-start.ts';
 import { bytesOfJson, type Fields, isCount, KEY_LIMIT_BYTES, nestsTooDeep, wrongField } from './values.ts';
 
 /**
@@ -70,6 +70,9 @@ export type Receiver = {
   receive(lines: readonly (Line | ParsedMessage)[]): MaelstromEvent[];
 };
 
+/** Gets each line that is a JSON object, and the `init` that has initialized the node, if there was one. */
+export type OnMessage = (message: Fields, init: InitReceived | undefined) => void;
+
 type Peer = Extract<Decoded, { type: 'peer' }>;
 
 type Batch = {
@@ -90,10 +93,11 @@ export function createReceiver(
   warn: (text: string) => void,
   workload: Workload = 'lin-kv',
   protocol = keyValueProtocol(workload),
+  onMessage?: OnMessage,
 ): Receiver {
   let peers: ReadonlySet<string> | null = null;
   let init: InitReceived | undefined;
-  let hasIgnoredRequests = false;
+  const onParsed = onMessage && ((message: Fields) => onMessage(message, init));
   const isStore = !hasLog(workload);
 
   function take(batch: Batch, decoded: Decoded): void {
@@ -102,8 +106,6 @@ export function createReceiver(
         return warn(decoded.warning);
       case 'reply':
         return;
-      case 'outdated':
-        return ignore(decoded.id);
       case 'peer':
         return takePeer(batch, decoded);
       case 'request':
@@ -120,14 +122,6 @@ export function createReceiver(
       default:
         refuse(batch, decoded);
     }
-  }
-
-  function ignore(id: number): void {
-    if (hasIgnoredRequests) return;
-    hasIgnoredRequests = true;
-    warn(
-      `ignored the request with the id ${id}, and all others below the id ${init!.envelopeId} of init: they were sent before this node was restarted, and their clients may be closed`,
-    );
   }
 
   function refuse(batch: Batch, event: RefusedMessage): void {
@@ -196,7 +190,7 @@ export function createReceiver(
       for (const line of lines) {
         take(
           batch,
-          'body' in line ? decodeParsed(line, protocol) : decode(line.text, line.bytes, protocol, init),
+          'body' in line ? decodeParsed(line, protocol) : decode(line.text, line.bytes, protocol, onParsed),
         );
       }
       flush(batch);
@@ -209,13 +203,17 @@ export function createReceiver(
  * The receiver for a protocol. After `init`, it passes on every message as it is.
  * @param workload for our own solutions: clients get an error for anything but the requests of this workload
  */
-export function createRawReceiver(warn: (text: string) => void, workload?: Workload): Receiver {
-  const usual = createReceiver(warn);
+export function createRawReceiver(
+  warn: (text: string) => void,
+  workload?: Workload,
+  onMessage?: OnMessage,
+): Receiver {
+  const usual = createReceiver(warn, undefined, undefined, onMessage);
   let init: InitReceived | undefined;
 
   function take(line: Line | ParsedMessage): MaelstromEvent[] {
     const text = 'body' in line ? encode(line.src, line.dest, line.body) : line.text;
-    const message = init === undefined ? null : parseRaw(text, init);
+    const message = init === undefined ? null : parseRaw(text, (parsed) => onMessage?.(parsed, init));
     if (init === undefined || message === null) {
       const events = usual.receive([line]);
       init ??= events.find((event) => event.type === 'init.received');
@@ -247,11 +245,11 @@ function findRequestError(workload: Workload, body: JsonEvent, msgId: ReplyTo) {
   return result.ok ? null : { code: ERROR.malformedRequest, text: result.text };
 }
 
-/** Null for Maelstrom's `init`, for a request from before a restart, and for a line that is not a message. */
-function parseRaw(text: string, init: InitReceived): RawMessage | null {
+/** Null for Maelstrom's `init`, and for a line that is not a message. */
+function parseRaw(text: string, onParsed: (message: Fields) => void): RawMessage | null {
   try {
     const message = fromJson(text) as Fields & { body: JsonEvent };
-    if (isFromBeforeRestart(init, message)) return null;
+    onParsed(message);
     const { src, body } = message;
     const isMessage = typeof src === 'string' && typeof body.type === 'string' && !nestsTooDeep(text);
     // Protocols such as Bracha's broadcast have an "init" of their own.

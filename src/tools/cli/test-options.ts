@@ -284,7 +284,7 @@ function readOwnNode(given: TestArguments, faults: Fault[], served: Workload, pr
     ...(readObservers(given) ? ['--trace', `fd:${TRACE_FD}`] : []),
     ...(faults.some((fault) => fault.needsOwnNodes || fault.shiftsClocks) ? ['--allow-faults'] : []),
     ...(protocol?.properties.length || protocol?.assuming ? ['--report-steps'] : []),
-    ...(protocol?.client ? ['--no-client-charts'] : []),
+    '--own-clients',
     ...given.forNode,
   ]);
   // A user's chart is held to Maelstrom's rules, and not to the stricter ones for our nodes.
