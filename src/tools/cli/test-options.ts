@@ -279,12 +279,12 @@ function readOwnNode(given: TestArguments, faults: Fault[], served: Workload, pr
     'it is for --bin; a protocol declares mayIgnoreRequests: true',
   );
   const own = ownProgram([
+    '--own-clients',
     ...(given.file === undefined ? ['--workload', served.name] : [given.file]),
     ...(given.accelerate ? [] : ['--no-accelerate']),
     ...(readObservers(given) ? ['--trace', `fd:${TRACE_FD}`] : []),
     ...(faults.some((fault) => fault.needsOwnNodes || fault.shiftsClocks) ? ['--allow-faults'] : []),
     ...(protocol?.properties.length || protocol?.assuming ? ['--report-steps'] : []),
-    '--own-clients',
     ...given.forNode,
   ]);
   // A user's chart is held to Maelstrom's rules, and not to the stricter ones for our nodes.

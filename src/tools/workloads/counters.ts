@@ -1,6 +1,7 @@
 import { UsageError } from '../../core/util/usage.ts';
 import { checkCounter } from '../histories/index.ts';
 import {
+  describeUnanswered,
   MAELSTROM_RULES,
   messagesPerOperation,
   toUpdateOperations,
@@ -53,13 +54,15 @@ function counter(name: string, about: string, leastDelta: number, mix: Mix): Pro
     check(history, context) {
       const result = checkCounter(history, context);
       const ends = [...new Set(result.finalReads)].join(', ');
-      const text = `the nodes end at ${ends}; the acknowledged adds sum to ${result.sum}`;
+      const unanswered = describeUnanswered(history);
+      const nodes = unanswered ? 'the nodes that answered' : 'the nodes';
+      const text = `${nodes} end at ${ends}; the acknowledged adds sum to ${result.sum}`;
       const isExact = ends === String(result.sum);
       return {
         ...verdictOf(result, {
           ok: isExact
-            ? `every node ends at ${ends}, the sum of the adds`
-            : `${text}, and others may have happened`,
+            ? `${unanswered ? `${nodes} end` : 'every node ends'} at ${ends}, the sum of the adds${unanswered}`
+            : `${text}, and others may have happened${unanswered}`,
           illegal: text,
           unknown: 'no node replied to the final read',
         }),

@@ -2,6 +2,7 @@ import { counted, formatMs, formatNumber } from '../../core/util/format.ts';
 import { checkSet } from '../histories/index.ts';
 import { percentilesOf } from '../util/percentiles.ts';
 import {
+  describeUnanswered,
   hasReadFinally,
   MAELSTROM_RULES,
   messagesPerOperation,
@@ -59,6 +60,8 @@ export function setWorkload(
           ? ''
           : `, half of them within ${formatMs(latency.p50)} and all within ${formatMs(latency.max)}`;
       const cost = perOperation === undefined ? '' : `; ${perOperation.toFixed(1)} messages per operation`;
+      const unanswered = describeUnanswered(history);
+      const nodes = unanswered ? 'the nodes that answered' : 'every node';
       // Without the final reads, an element that is missing may still arrive.
       const measured: Figure[] = [
         ['  lost', formatNumber(lost.length)],
@@ -70,7 +73,7 @@ export function setWorkload(
       ];
       return {
         ...verdictOf(result, {
-          ok: `${counted(stableLatenciesMs.length, noun)} reached every node${speed}${cost}`,
+          ok: `${counted(stableLatenciesMs.length, noun)} reached ${nodes}${speed}${cost}${unanswered}`,
           illegal: `${formatNumber(lost.length)} of ${counted(attempted, noun)} did not reach every node`,
           unknown: `no final read returned any ${noun}`,
         }),

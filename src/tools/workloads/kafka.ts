@@ -3,6 +3,7 @@ import { isFields } from '../../core/wire/values.ts';
 import { checkKafka, type Offsets, type Polled } from '../histories/index.ts';
 import { KeyPool } from './key-pool.ts';
 import {
+  describeUnanswered,
   MAELSTROM_RULES,
   messagesPerOperation,
   nodeOf,
@@ -75,7 +76,7 @@ export const kafka: ProtocolWorkload = {
     const withoutCommits = history.filter(({ f }) => !f.endsWith('commit_offsets'));
     return {
       ...verdictOf(result, {
-        ok: `${counted(result.acknowledged, 'message')} in ${counted(result.keys, 'log')}, all polled in order`,
+        ok: `${counted(result.acknowledged, 'message')} in ${counted(result.keys, 'log')}, all polled in order${describeUnanswered(history, 'final_poll')}`,
         illegal: 'the logs are not consistent',
         unknown: 'no send was acknowledged, or the final polls are missing',
       }),

@@ -13,7 +13,7 @@ import {
   wrongEndsIn,
 } from '../histories/index.ts';
 import { canonicalJson } from '../histories/json.ts';
-import { errorOutcome, hasReadFinally, requireUniqueWrites } from './maelstrom.ts';
+import { describeUnanswered, errorOutcome, hasReadFinally, requireUniqueWrites } from './maelstrom.ts';
 import { anything, type FieldRule, index, type ReplyBody, type ReplyShapes, type Shape } from './replies.ts';
 import {
   type Call,
@@ -379,7 +379,7 @@ function survivalVerdict(
   const showsLosses = lost > 0 && (mode === 'vv' || !isIllegal);
   return {
     valid: VALIDITY[verdict],
-    headlines: [headlineOf(survival, mode)],
+    headlines: [headlineOf(survival, mode, describeUnanswered(history))],
     anomalies: violations,
     // In mode lww, lost writes are expected. So they are notes, not anomalies.
     notes: mode === 'lww' ? losses.slice(0, SHOWN_LOSSES) : [],
@@ -394,10 +394,14 @@ function survivalVerdict(
 
 const SHOWN_LOSSES = 3;
 
-function headlineOf({ verdict, reason, acknowledged, lost }: LostWritesResult, mode: Mode): Headline {
+function headlineOf(
+  { verdict, reason, acknowledged, lost }: LostWritesResult,
+  mode: Mode,
+  unanswered: string,
+): Headline {
   const [some, part] =
     lost === 0 ? ['none', ''] : [formatNumber(lost), ` (${formatShare(lost / acknowledged)})`];
-  const text = `${mode} lost ${some} of ${formatNumber(acknowledged)} acknowledged writes${part}`;
+  const text = `${mode} lost ${some} of ${formatNumber(acknowledged)} acknowledged writes${part}${unanswered}`;
   if (verdict === 'illegal') return { kind: 'bad', mark: 'FAILED', text: `${mode}: ${reason}` };
   if (verdict === 'unknown') return { kind: 'fair', mark: 'UNKNOWN', text: `${mode}: ${reason}` };
   return lost > 0

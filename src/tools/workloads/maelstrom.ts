@@ -1,8 +1,9 @@
 import { ERROR, isDefinite } from '../../../machines/error-codes.ts';
-import { formatNumber } from '../../core/util/format.ts';
+import { counted, formatNumber } from '../../core/util/format.ts';
 import { UsageError } from '../../core/util/usage.ts';
 import type { CheckResult, HistoryEvent, Json } from '../histories/index.ts';
 import { canonicalJson } from '../histories/json.ts';
+import { operations } from '../histories/operations.ts';
 import type { ReplyBody } from './replies.ts';
 import type {
   Call,
@@ -138,6 +139,26 @@ export function hasReadFinally(history: readonly HistoryEvent[]): boolean {
     new Set(finals.filter((one) => one.type === type).map(({ node, key }) => JSON.stringify([node, key])))
       .size;
   return finals.length > 0 && countReads('ok') >= countReads('invoke');
+}
+
+/**
+ * Says which part of the cluster a verdict does not cover, as the end of a headline, such as `; 1 of 3 nodes did not
+ * answer the final read`. It is empty if all have answered. Maelstrom's histories name only clients, and not their nodes.
+ * @param f the final operation
+ */
+export function describeUnanswered(history: readonly HistoryEvent[], f = 'final_read'): string {
+  const finals = history.filter((event) => event.f === f);
+  const calls = operations(finals, false).map(({ invocation, outcome }) => {
+    const reader = invocation.node ?? invocation.process;
+    return { reader, read: JSON.stringify([reader, invocation.key]), outcome };
+  });
+  const answered = new Set(calls.filter(({ outcome }) => outcome === 'ok').map(({ read }) => read));
+  const readers = new Set(calls.map(({ reader }) => reader));
+  const { size } = new Set(calls.filter(({ read }) => !answered.has(read)).map(({ reader }) => reader));
+  if (size === 0) return '';
+  const [noun, problem] =
+    typeof calls[0]!.reader === 'string' ? ['node', 'did not answer'] : ['client', 'got no answer to'];
+  return `; ${formatNumber(size)} of ${counted(readers.size, noun)} ${problem} the ${f.replace('_', ' ')}`;
 }
 
 /** Maelstrom's `msgs-per-op` of servers: all messages of the run, divided by all operations that clients began. */

@@ -109,6 +109,39 @@ describe("checks Jepsen's histories of", () => {
   });
 });
 
+describe('says who has not answered a final read of', () => {
+  const FAILED = { process: 1, type: 'info' };
+  const finalReads = (value: string) =>
+    op('read', 'nil', value, FINAL) + op('read', 'nil', 'nil', { ...FINAL, ...FAILED });
+  const rewindOther = op('assign', '["k"]', '["k"]', { process: 1, more: ', :seek-to-beginning? true' });
+  const finalPolls =
+    rewind + poll('{"k" [[0 0] [1 1] [2 2]]}') + rewindOther + op('poll', '[[:poll]]', '[[:poll]]', FAILED);
+
+  it.each([
+    ['g-counter', op('add', '5') + finalReads('5')],
+    ['pn-counter', op('add', '5') + op('add', '1', '1', { process: 2, type: 'info' }) + finalReads('6')],
+    ['g-set', op('add', '5') + finalReads('[5]')],
+    ['broadcast', op('broadcast', '5') + finalReads('[5]')],
+    ['kafka', sends + finalPolls],
+  ])('%s', async (workload, history) => {
+    const { stdout } = await verify(history, '-w', workload);
+    expect(stdout).toMatch(/^VALID: .*; 1 of 2 clients got no answer to the final (read|poll)\.$/m);
+    expect(stdout).not.toContain('every node');
+  });
+
+  it('a history that names its nodes, in which a retry counts', async () => {
+    const call = (node: string, f: string, type: string, value: unknown) =>
+      ['invoke', type].map((one) => ({ process: 0, type: one, f, node, key: 0, value, ts: 1 }));
+    const history = [
+      ...call('n1', 'write', 'ok', 5),
+      ...['n1', 'n2', 'n3'].flatMap((node) => call(node, 'final_read', 'fail', null)),
+      ...['n1', 'n2'].flatMap((node) => call(node, 'final_read', 'ok', [5])),
+    ].map((event, index) => JSON.stringify({ index, timeMs: index, ...event }));
+    const { stdout } = await verify(history.join('\n'), '-w', 'lww-kv');
+    expect(stdout).toContain('acknowledged writes; 1 of 3 nodes did not answer the final read.');
+  });
+});
+
 it("ends a kill at Jepsen's start and a pause at its resume, also while a partition lasts", async () => {
   const nemesis = (f: string, ms: number, result = ':ok') =>
     [':all', result]
