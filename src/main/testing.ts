@@ -81,6 +81,7 @@ export {
   type Violation,
 } from '../tools/model-check/index.ts';
 export {
+  type ExampleStep,
   type ModelStep,
   type ModelTestOptions,
   type ModelTestResult,

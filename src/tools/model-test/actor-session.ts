@@ -13,23 +13,24 @@ import { END, isStub, toChild, toControlled } from '../paths/children.ts';
 import type { SearchModel } from '../paths/model.ts';
 import { createStepRecord, listOwn } from '../paths/pending.ts';
 import { type Calls, RPC } from './calls.ts';
-import { createLocalSession } from './local-session.ts';
+import { LocalSession } from './local-session.ts';
 import type { AnyHarness } from './options.ts';
 import type { Session } from './session.ts';
-import { VirtualTime } from './virtual-time.ts';
+import type { TestRun } from './test-run.ts';
+import type { VirtualTime } from './virtual-time.ts';
 
 /** A machine as the implementation. It runs with its actions and its child machines, and all its other actors are stubs. */
 export function createActorSession(
   model: SearchModel,
   harness: AnyHarness,
+  run: TestRun,
   calls: Calls,
   input: unknown,
 ): Session {
-  const time = new VirtualTime();
   const record = createStepRecord();
   let root: AnyActor | undefined;
   const host = new Host({
-    ...createScheduler(time),
+    ...createScheduler((delayMs, fire) => session.time.startTimer(delayMs, fire)),
     onCreate(actor) {
       if (parentOf(actor) === undefined) return;
       if (root === undefined) root = actor;
@@ -64,15 +65,15 @@ export function createActorSession(
   };
   const send = (_app: unknown, event: AnyEventObject) => post(root!, event);
   const read = () => root!.getSnapshot().value;
-  const session = createLocalSession({ send, read, ...harness, start }, calls, input, [], time);
-  return {
-    ...session,
-    async wait(waitMs) {
-      await session.wait(waitMs);
+  const session: LocalSession = new LocalSession({ send, read, ...harness, start }, run, calls);
+  const wait = session.wait.bind(session);
+  return Object.assign(session, {
+    async wait(waitMs: number) {
+      await wait(waitMs);
       if (snapshotOf(root!).status === 'error') throw snapshotOf(root!).error;
     },
     takeEmitted: () => (model.listEmitted ?? listOwn)({ ...record, emitted: record.emitted.splice(0) }),
-  };
+  });
 }
 
 function chooseMachine({ implementation }: AnyHarness, input: unknown): AnyStateMachine {
@@ -93,7 +94,9 @@ function toEndable(logic: AnyActorLogic): AnyActorLogic {
 }
 
 /** XState's own scheduler would draw random ids, and so take numbers that are meant for the machine. */
-function createScheduler(time: VirtualTime): Pick<HostPolicy, 'schedule' | 'cancel' | 'onEnd'> {
+function createScheduler(
+  startTimer: VirtualTime['startTimer'],
+): Pick<HostPolicy, 'schedule' | 'cancel' | 'onEnd'> {
   const cancellers = new Map<AnyActor, Map<unknown, () => void>>();
   return {
     schedule(source, target, event, delayMs, id) {
@@ -103,7 +106,7 @@ function createScheduler(time: VirtualTime): Pick<HostPolicy, 'schedule' | 'canc
         own.delete(key);
         post(target, event);
       };
-      own.set(key, time.startTimer(delayMs, fire));
+      own.set(key, startTimer(delayMs, fire));
     },
     cancel: (source, id) => cancellers.get(source)?.get(id)?.(),
     onEnd(actor) {

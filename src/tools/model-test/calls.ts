@@ -1,5 +1,7 @@
 import { counted } from '../../core/util/format.ts';
+import { copyData } from './copy.ts';
 import { describeDifference, findDifference, show } from './difference.ts';
+import { pairUp } from './pairing.ts';
 import type { StartedCall, Trail } from './trail.ts';
 
 /** The input of a request without a body, which equals any input. */
@@ -40,8 +42,6 @@ export class Calls {
 
   start(actor: string, input: unknown, isOptional = false): Promise<unknown> {
     const call = { ...Promise.withResolvers(), actor, input: copyData(input), isOptional };
-    // An implementation may ignore the end of a call, as its machine does.
-    call.promise.catch(() => {});
     this.#unmatched.push(call);
     return call.promise;
   }
@@ -66,16 +66,19 @@ export class Calls {
     const nameOf = ({ actor, isRpc }: StartedCall) => (isRpc ? RPC : actor);
     const fits = (wanted: StartedCall, { actor, input }: Call) =>
       actor === nameOf(wanted) &&
-      (wanted.input === undefined || input === ANY_INPUT || findDifference(wanted.input, input) === null);
+      (wanted.input === undefined ||
+        input === ANY_INPUT ||
+        findDifference(`the input of "${actor}"`, wanted.input, input) === null);
     const calls = this.#unmatched;
     this.#unmatched = [];
-    const missing = started.filter((wanted) => {
-      const index = calls.findIndex((call) => fits(wanted, call));
-      if (index < 0) return wanted.isPromise || wanted.isRpc || this.#used.has(wanted.actor);
-      this.#open.set(`${wanted.call} ${wanted.actor}`, calls.splice(index, 1)[0]!);
-      return false;
-    });
-    const extra = calls.filter(({ isOptional }) => !isOptional);
+    const partners = pairUp(started, calls, fits);
+    for (const [index, { call, actor }] of started.entries())
+      if (partners[index]! >= 0) this.#open.set(`${call} ${actor}`, calls[partners[index]!]!);
+    const missing = started.filter(
+      ({ actor, isPromise, isRpc }, index) =>
+        partners[index]! < 0 && (isPromise || isRpc || this.#used.has(actor)),
+    );
+    const extra = calls.filter(({ isOptional }, index) => !isOptional && !partners.includes(index));
     const [wanted] = missing;
     if (wanted === undefined && extra.length === 0) return null;
     const name = wanted ? nameOf(wanted) : extra[0]!.actor;
@@ -89,18 +92,4 @@ export class Calls {
       ? `The machine calls ${call}, and the implementation does not${besides}.`
       : `The implementation calls ${call}, and the machine does not${besides}.`;
   }
-}
-
-/** Copies the lists, maps, sets and plain objects in a value. An implementation may change what it gets, and what it has passed. */
-export function copyData<T>(value: T, copies = new Map<unknown, unknown>()): T {
-  if (typeof value !== 'object' || value === null) return value;
-  if (copies.has(value)) return copies.get(value) as T;
-  const copy = (inner: unknown) => copyData(inner, copies);
-  if (value instanceof Map) return new Map([...value].map(([key, one]) => [key, copy(one)])) as T;
-  if (value instanceof Set) return new Set(value) as T;
-  if (!Array.isArray(value) && Object.getPrototypeOf(value) !== Object.prototype) return value;
-  const result = (Array.isArray(value) ? [...value] : { ...value }) as Record<string, unknown>;
-  copies.set(value, result);
-  for (const field of Object.keys(result)) result[field] = copy(result[field]);
-  return result as T;
 }

@@ -4,58 +4,92 @@ import { outlineOf, setupOf } from '../../core/xstate/outline.ts';
 import type { SearchModel } from '../paths/model.ts';
 import { pendingOf } from '../paths/pending.ts';
 import { createActorSession } from './actor-session.ts';
-import { Calls, copyData } from './calls.ts';
+import { Calls } from './calls.ts';
+import { copyData } from './copy.ts';
 import { describeDifference } from './difference.ts';
-import { createLocalSession } from './local-session.ts';
+import { describeStep } from './failure.ts';
+import { createStubs, LocalSession } from './local-session.ts';
 import type { AnyHarness } from './options.ts';
 import { PageSession } from './page-session.ts';
-import { HarnessError, type Session } from './session.ts';
+import { HarnessError, type Mismatch, type PendingTimer, type Session } from './session.ts';
+import { TestRun } from './test-run.ts';
 import type { Trail } from './trail.ts';
+import { awaitWithin } from './waiting.ts';
 
-/** The first step after which an implementation differs from its machine. */
-export type Mismatch = {
-  readonly trail: Trail;
-  readonly text: string;
-  /** What the implementation has thrown. */
-  readonly cause?: unknown;
-  /** Whether the path has gone on before a promise of `send` had settled. */
-  readonly hasHurried: boolean;
-};
+/** An error of the test names at most so many steps before it. */
+const MAX_NAMED_STEPS = 8;
 
-/** Takes a path in a new instance of the implementation, and compares it with the machine at the start and after each step. */
-export async function execute(harness: AnyHarness, last: Trail): Promise<Mismatch | null> {
-  const { model } = last.subject;
+/**
+ * Takes a path in a new instance of the implementation, and compares it with the machine at the start and after each step.
+ * @param run what the paths of a test share. Without it, this path is the whole test
+ */
+export async function execute(harness: AnyHarness, last: Trail, run?: TestRun): Promise<Mismatch | null> {
+  if (run === undefined) {
+    await using own = new TestRun();
+    return await execute(harness, last, own);
+  }
   const calls = new Calls();
-  const trails = last.list();
-  const input = copyData(model.inputs?.[last.input]);
-  const session: Session = harness.browser
-    ? new PageSession(harness, calls, input)
-    : harness.implementation
-      ? createActorSession(model, harness, calls, input)
-      : createLocalSession(harness, calls, input, listActorNames(model, trails));
-  let hasPassed = false;
+  const session = createSession(harness, last, run, calls);
+  let [current, hasPassed] = [last, false];
+  let timers: readonly PendingTimer[] = [];
+  const locate = (error: unknown) =>
+    Promise.reject(error instanceof HarnessError ? addSteps(error, current) : error);
   try {
-    for (const trail of trails) {
-      const expected = await Promise.all(computeExpected(harness, trail));
-      try {
-        const text = (await act(session, calls, trail)) ?? (await compare(session, calls, trail, expected));
-        if (text !== null) return { trail, text, hasHurried: session.hasHurried === true };
-      } catch (cause) {
-        if (cause instanceof HarnessError) throw cause;
-        return {
-          trail,
-          text: `The implementation throws: ${messageOf(cause)}`,
-          cause,
-          hasHurried: session.hasHurried === true,
-        };
-      }
+    for (current of last.list()) {
+      const mismatch = await takeStep(harness, session, calls, current).catch(locate);
+      if (mismatch !== null) return mismatch;
+      const before = timers;
+      timers = session.listTimers();
+      run.ownTimers.note(current, timers, before);
     }
     hasPassed = true;
     return null;
   } finally {
     // A broken implementation may also fail to stop, which must not hide the cause.
-    await session.stop().catch((error) => (hasPassed ? Promise.reject(error) : undefined));
+    await session.stop().catch((error) => (hasPassed ? locate(error) : undefined));
   }
+}
+
+function createSession(harness: AnyHarness, last: Trail, run: TestRun, calls: Calls): Session {
+  const { model } = last.subject;
+  const input = copyData(model.inputs?.[last.input]);
+  if (harness.browser) return new PageSession(harness, calls, input);
+  if (harness.implementation) return createActorSession(model, harness, run, calls, input);
+  const stubs = createStubs(listActorNames(model, last.list()), calls);
+  return new LocalSession({ ...harness, start: () => harness.start!({ input, stubs }) }, run, calls);
+}
+
+async function takeStep(
+  harness: AnyHarness,
+  session: Session,
+  calls: Calls,
+  trail: Trail,
+): Promise<Mismatch | null> {
+  const expected = computeExpected(harness, trail);
+  if (expected.length > 0) expected[0] = await awaitWithin('expected', expected[0]);
+  const toMismatch = (text: string) => ({
+    trail,
+    text,
+    causes: session.listCauses?.() ?? [],
+    hasHurried: session.hasHurried === true,
+  });
+  try {
+    const text = (await act(session, calls, trail)) ?? (await compare(session, calls, trail, expected));
+    return text === null ? null : toMismatch(text);
+  } catch (cause) {
+    if (cause instanceof HarnessError) throw cause;
+    return { ...toMismatch(`The implementation throws: ${messageOf(cause)}`), cause };
+  }
+}
+
+function addSteps(error: HarnessError, trail: Trail): HarnessError {
+  const steps = trail.list().slice(1).map(describeStep);
+  const path = [...(steps.length > MAX_NAMED_STEPS ? ['…'] : []), ...steps.slice(-MAX_NAMED_STEPS)].join(
+    ', ',
+  );
+  const place =
+    steps.length === 0 ? 'at the start of a path' : `at step ${steps.length} of the path: ${path}`;
+  return new HarnessError(`${error.message}.\nThis happens ${place}.`);
 }
 
 /** The nodes of a protocol are free in their states, so by default only their messages count. */
@@ -69,7 +103,7 @@ async function act(session: Session, calls: Calls, trail: Trail): Promise<string
   await session.supply(visits.flatMap(({ state }) => pendingOf(state).last.draws));
   if (step === null) await session.start();
   if (step?.kind === 'event') await session.send(copyData(step.event));
-  const difference = ended === undefined ? null : calls.end(trail);
+  const difference = ended === undefined ? null : session.enter(() => calls.end(trail));
   await session.wait(step?.kind === 'wait' ? step.waitMs : 0);
   return difference;
 }

@@ -5,6 +5,7 @@
  */
 
 export type { ModelTestResult } from './coverage.ts';
+export type { ExampleStep } from './given-steps.ts';
 export type { ModelTestOptions, ProtocolTestOptions, Stubs, TestWorld } from './options.ts';
 export { testModel } from './test-model.ts';
 export { toursOf } from './tours.ts';

@@ -17,7 +17,7 @@ import { dataText, isExample } from '../paths/events.ts';
 import type { PartialModel, SearchModel } from '../paths/model.ts';
 import { toModel } from '../paths/paths.ts';
 import type { RealOutcome } from '../paths/steps.ts';
-import type { ModelStep } from './trail.ts';
+import type { GivenStep } from './given-steps.ts';
 
 type ActorsOf<M> =
   M extends StateMachine<
@@ -73,24 +73,30 @@ type Harness<M extends AnyStateMachine, App> = {
   readonly browser?: { newPage(): Promise<App> };
   /** With `browser`, loads the application. */
   readonly open?: (page: App, world: { readonly input: InputFrom<M> }) => unknown;
-  /** With `browser`, the URL of each actor's requests, such as `{ charge: '/api/charge' }`. A failure is a status 500, or the `status` of the error. */
+  /** With `browser`, the URL of each actor's requests, such as `{ charge: '/api/charge' }`: a path, a glob of the whole URL, or a RegExp. A failure is a status 500, or the `status` of the error. */
   readonly routes?: { readonly [actor: string]: PageRoute };
   /**
-   * Gives the implementation an event. Default: `app.send(event)`. A returned promise is awaited until it calls a stub.
-   * While a call or a simulated timer is pending, it gets at most 500 ms of real time.
+   * Gives the implementation an event. Default: `app.send(event)`. A returned promise or thenable is awaited once, in the
+   * simulation. The path goes on without it if it waits for a stub, a simulated timer or a later event.
    */
   readonly send?: (app: Awaited<App>, event: EventFromLogic<M>) => unknown;
-  /** Returns or resolves with what the implementation shows. It is called once at the start, and once after each step. */
+  /**
+   * Returns or resolves with what the implementation shows. It is called once at the start, and once after each step. It
+   * may wait for a file or a socket: while it is pending, the timers that it has started itself fire in real time.
+   */
   readonly read?: (app: Awaited<App>) => unknown;
-  /** What `read` must deeply equal, apart from prototypes. Default: `state.value`. */
+  /** What `read` must deeply equal, apart from prototypes. Objects with private state cannot be compared. Default: `state.value`. */
   readonly expected?: (state: SnapshotFrom<M>, step: RealOutcome<M>) => unknown;
   /** Cleans up after each path. */
   readonly stop?: (app: Awaited<App>) => unknown;
   /** Whether the test can send an event in a state. A page cannot if its button is hidden or disabled. Default: always. */
   readonly canSend?: (state: SnapshotFrom<M>, event: EventFromLogic<M>) => boolean;
   /** Takes only these steps, once for each input, and generates none. A failure prints such a list. */
-  readonly steps?: readonly ModelStep<M>[];
-  /** The most steps of all paths together. Default: 1,000, or as many as the basic goals need. */
+  readonly steps?: readonly GivenStep<M>[];
+  /**
+   * The most steps of all planned paths together. Default: 1,000, or as many as the basic goals need. The paths that wait
+   * for a timer which only the implementation has come on top.
+   */
   readonly maxSteps?: number;
 };
 
@@ -107,10 +113,7 @@ export type ProtocolTestOptions<App = AnyActor> = Omit<Examples<AnyStateMachine>
     readonly node?: string;
   };
 
-export type AnyHarness = Harness<AnyStateMachine, unknown> & {
-  /** Whether `send` is known to wait for real input or output. `testModel` finds that out by itself. */
-  readonly isSendSlow?: boolean;
-};
+export type AnyHarness = Harness<AnyStateMachine, unknown>;
 
 const FUNCTION = [(value: unknown) => typeof value === 'function', 'a function'] as const;
 
@@ -145,8 +148,10 @@ function isRoute(route: unknown): boolean {
 }
 
 function isStep(step: unknown): boolean {
-  const { kind, event, waitMs, actor } = asObject(step);
-  if (kind === 'event') return typeof asObject(event).type === 'string';
+  const { kind, event, waitMs, actor, example } = asObject(step);
+  if (example !== undefined && (kind === 'wait' || !Number.isInteger(example))) return false;
+  if (kind === 'input') return example !== undefined;
+  if (kind === 'event') return example !== undefined || typeof asObject(event).type === 'string';
   if (kind === 'wait') return Number.isSafeInteger(waitMs) && Number(waitMs) >= 0;
   return (kind === 'result' || kind === 'failure') && typeof actor === 'string';
 }

@@ -1,10 +1,13 @@
+import { posix } from 'node:path';
 import { readRealMs, sleepReally } from '../../core/platform/real-time.ts';
 import { asObject } from '../../core/util/containers.ts';
 import { messageOf } from '../../core/util/format.ts';
 import { START_DATE_MS } from '../paths/clock.ts';
 import { ANY_INPUT, type Calls } from './calls.ts';
 import type { AnyHarness, PageRoute } from './options.ts';
-import { HarnessError, type Session } from './session.ts';
+import { INSTALL_PROBE, type ProbeReading, READ_PROBE } from './page-probe.ts';
+import { HarnessError, type PendingTimer, type Session } from './session.ts';
+import { awaitWithin } from './waiting.ts';
 
 /** The parts of Playwright that a session uses. The package does not depend on it. */
 type Request = Parameters<Extract<PageRoute, { url: unknown }>['input']>[0] & {
@@ -18,7 +21,7 @@ type Page = {
   };
   on(event: 'request' | 'requestfailed', listener: (request: Request) => void): void;
   on(event: 'pageerror', listener: (error: Error) => void): void;
-  route(url: string | RegExp, handler: (route: Route) => void): Promise<unknown>;
+  route(url: string | RegExp | ((url: URL) => boolean), handler: (route: Route) => void): Promise<unknown>;
   addInitScript(script: string): Promise<unknown>;
   evaluate<T>(script: string): Promise<T>;
   setDefaultTimeout(timeoutMs: number): void;
@@ -30,39 +33,10 @@ const TIMEOUT_MS = 10_000;
 /** A request that the page aborts at once may never reach Playwright. */
 const MAX_UNSEEN_MS = 500;
 const DAY_MS = 86_400_000;
-
-/** An ignored reply changes nothing on a page, so only these counters show when the page has handled it. */
-const PROBE = `(numbers) => {
-  const probe = (globalThis.actorumProbe = { sent: 0, open: 0, numbers });
-  const watch = (owner, name, isRequest) => {
-    const usual = owner[name];
-    owner[name] = function (...args) {
-      const promise = usual.apply(this, args);
-      probe.sent += isRequest;
-      probe.open += 1;
-      return promise.finally(() => (probe.open -= 1));
-    };
-  };
-  watch(globalThis, 'fetch', 1);
-  for (const name of ['arrayBuffer', 'blob', 'bytes', 'formData', 'json', 'text']) watch(Response.prototype, name, 0);
-  const { send } = XMLHttpRequest.prototype;
-  XMLHttpRequest.prototype.send = function (body) {
-    this.addEventListener('loadend', () => (probe.open -= 1), { once: true });
-    probe.sent += 1;
-    probe.open += 1;
-    send.call(this, body);
-  };
-  let state = 1;
-  Math.random = () => probe.numbers.shift() ?? (state = (state * 48271) % 2147483647) / 2147483647;
-}`;
-/** Frameworks render in a task of their own, and the clock does not hold back messages. */
-const READ_PROBE = `(async () => {
-  for (let turn = 0; turn < 3; turn += 1) {
-    const { port1, port2 } = new MessageChannel();
-    await new Promise((resolve) => ((port1.onmessage = resolve), port2.postMessage(0)));
-  }
-  return { sent: actorumProbe.sent, open: actorumProbe.open };
-})()`;
+/** A wait stops at so many of the page's timers, to let each finish its frames and requests. */
+const MAX_STOPS = 50;
+/** How long a function of the test may take. Playwright's own limit comes first, and has a better message. */
+const MAX_CALL_MS = 60_000;
 
 /** A page in Playwright as the implementation. Its requests are the calls of actors. */
 export class PageSession implements Session {
@@ -77,6 +51,8 @@ export class PageSession implements Session {
   /** The requests that Playwright has reported, and how many fewer that was than the page's count after the last step. */
   #seen = 0;
   #unseen = 0;
+  #nowMs = 0;
+  #timers: readonly PendingTimer[] = [];
 
   constructor(harness: AnyHarness, calls: Calls, input: unknown) {
     [this.#harness, this.#calls, this.#input] = [harness, calls, input];
@@ -96,13 +72,13 @@ export class PageSession implements Session {
       const { url, input } =
         typeof given === 'object' && 'url' in given ? given : { url: given, input: readBody };
       this.#calls.use(actor);
-      await page.route(url, (route) => void this.#hold(actor, route, input as typeof readBody));
+      await page.route(toMatcher(url), (route) => void this.#hold(actor, route, input as typeof readBody));
     }
-    await page.addInitScript(`(${PROBE})(${JSON.stringify(this.#numbers)})`);
     // The clock runs until it is paused, and cannot go back.
     await page.clock.install({ time: START_DATE_MS - DAY_MS });
     await page.clock.pauseAt(START_DATE_MS);
-    await open!(page, { input: this.#input });
+    await page.addInitScript(`(${INSTALL_PROBE})(${JSON.stringify(this.#numbers)})`);
+    await awaitWithin('open', open!(page, { input: this.#input }), MAX_CALL_MS);
   }
 
   async supply(draws: Parameters<Session['supply']>[0]): Promise<void> {
@@ -112,24 +88,38 @@ export class PageSession implements Session {
   }
 
   async send(event: { type: string }): Promise<void> {
-    await this.#harness.send!(this.#page, event);
+    await awaitWithin('send', this.#harness.send!(this.#page, event), MAX_CALL_MS);
+  }
+
+  enter<T>(call: () => T): T {
+    return call();
   }
 
   async wait(waitMs: number): Promise<void> {
+    const endMs = this.#nowMs + waitMs;
     if (waitMs === 0) await this.#settle();
-    await this.#page!.clock.runFor(waitMs);
-    await this.#settle();
+    for (let stops = 0; stops === 0 || this.#nowMs < endMs; stops += 1) {
+      const timesMs = stops < MAX_STOPS ? this.#timers.map(({ dueMs }) => dueMs) : [];
+      const nextMs = Math.min(endMs, ...timesMs.filter((ms) => ms > this.#nowMs));
+      await this.#page!.clock.runFor(nextMs - this.#nowMs);
+      this.#nowMs = nextMs;
+      await this.#settle();
+    }
     if (this.#errors.length > 0) throw this.#errors[0];
   }
 
   read(): unknown {
-    return this.#harness.read!(this.#page);
+    return awaitWithin('read', this.#harness.read!(this.#page), MAX_CALL_MS);
+  }
+
+  listTimers(): readonly PendingTimer[] {
+    return this.#timers;
   }
 
   async stop(): Promise<void> {
     if (this.#page === undefined) return;
     try {
-      await this.#harness.stop?.(this.#page);
+      await awaitWithin('stop', this.#harness.stop?.(this.#page), MAX_CALL_MS);
     } finally {
       await this.#page.close();
     }
@@ -153,14 +143,22 @@ export class PageSession implements Session {
       const waitedMs = readRealMs() - startMs;
       if (waitedMs > TIMEOUT_MS) throw new HarnessError(`the page does not come to rest: ${problem}`);
       // A navigation ends the script.
-      const probe = await this.#page!.evaluate<{ sent: number; open: number }>(READ_PROBE).catch(messageOf);
+      const reading = this.#page!.evaluate<ProbeReading>(READ_PROBE).catch(messageOf);
+      const probe = await awaitWithin('page.evaluate', reading, MAX_CALL_MS);
       problem = typeof probe === 'string' ? probe : 'a request that is not in `routes` gets no response';
       if (typeof probe === 'string' || probe.open !== this.#held.size) continue;
       if (probe.sent - this.#seen > this.#unseen && waitedMs < MAX_UNSEEN_MS) continue;
       this.#unseen = probe.sent - this.#seen;
+      this.#timers = probe.timers.map((timer) => ({ ...timer, dueMs: this.#nowMs + timer.dueMs }));
       return;
     }
   }
+}
+
+/** Playwright compares a text with the whole URL, so a path alone would never match. */
+function toMatcher(url: string | RegExp): Parameters<Page['route']>[0] {
+  if (typeof url !== 'string' || !url.startsWith('/')) return url;
+  return ({ pathname, search }) => posix.matchesGlob(url.includes('?') ? pathname + search : pathname, url);
 }
 
 function readBody(request: Request): unknown {

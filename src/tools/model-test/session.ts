@@ -1,5 +1,9 @@
 import type { AnyEventObject } from 'xstate';
 import type { Draw } from '../paths/clock.ts';
+import type { Trail } from './trail.ts';
+
+/** A timer of the implementation. Its due time counts from the start of the path. */
+export type PendingTimer = { readonly dueMs: number; readonly delayMs: number; readonly repeats: boolean };
 
 /** An implementation on one path. A method rejects with what the implementation throws. */
 export type Session = {
@@ -7,14 +11,31 @@ export type Session = {
   /** Sets the random numbers that the implementation gets next. */
   supply(draws: readonly Draw[]): Promise<void> | void;
   send(event: AnyEventObject): Promise<void>;
+  /** Calls a function as a part of the implementation, so that a promise which it rejects counts as the implementation's. */
+  enter<T>(call: () => T): T;
   /** Advances the clock, and resolves when the implementation has done all that it can do by then. */
   wait(waitMs: number): Promise<void>;
   read(): unknown;
+  listTimers(): readonly PendingTimer[];
   /** Whether the path has gone on before a promise of `send` had settled. */
   readonly hasHurried?: boolean;
+  /** Sentences about what else than a bug may explain a difference now. */
+  listCauses?(): string[];
   /** The events that an XState actor has emitted since the last call. */
   takeEmitted?(): AnyEventObject[];
   stop(): Promise<void>;
+};
+
+/** The first step after which an implementation differs from its machine. */
+export type Mismatch = {
+  readonly trail: Trail;
+  readonly text: string;
+  /** What the implementation has thrown. */
+  readonly cause?: unknown;
+  /** Sentences about what else than a bug may explain it. */
+  readonly causes: readonly string[];
+  /** Whether the path has gone on before a promise of `send` had settled. */
+  readonly hasHurried: boolean;
 };
 
 /** A fault of the test, and not of the implementation. Shorter paths would not explain it. */

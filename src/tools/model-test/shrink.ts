@@ -1,8 +1,8 @@
 import { readRealMs } from '../../core/platform/real-time.ts';
 import type { Graph } from '../paths/graph.ts';
 import { serializeExactly } from '../search/parts.ts';
-import type { Mismatch } from './execute.ts';
 import { Position } from './position.ts';
+import type { Mismatch } from './session.ts';
 import { inModel, type Trail } from './trail.ts';
 
 /** For each state of the chart on a failing path, so many shortest paths to it are tried as other beginnings. */

@@ -11,15 +11,20 @@ import { checkKnown, checkNames } from '../paths/options.ts';
 import { createMachineRunner } from '../paths/runner.ts';
 import type { Search } from '../paths/search.ts';
 import { type ModelTestResult, measureCoverage } from './coverage.ts';
-import { execute, listActorNames, type Mismatch } from './execute.ts';
+import { execute, listActorNames } from './execute.ts';
 import { formatMismatch } from './failure.ts';
+import { type GivenStep, takeSteps } from './given-steps.ts';
 import { type AnyHarness, type ModelTestOptions, type ProtocolTestOptions, parseOptions } from './options.ts';
+import type { Mismatch } from './session.ts';
 import { replay, shrink } from './shrink.ts';
-import { planTours } from './tours.ts';
-import { inModel, type ModelStep, Trail } from './trail.ts';
+import { TestRun } from './test-run.ts';
+import { planTours, type Suite } from './tours.ts';
+import { inModel, type Trail } from './trail.ts';
 
 /** The real time for shortening a failure. Test runners end a test after 5 s by default, but a page needs more anyway. */
 const SHRINK_MS = { local: 2000, page: 30_000 };
+/** The paths for timers that stay pending in later states get as many steps as the planned ones, or else so many. */
+const MIN_TIMER_STEPS = 50;
 
 /**
  * Tests an implementation against its machine: a class, another machine, a node of a protocol, or a page. It generates
@@ -29,7 +34,7 @@ const SHRINK_MS = { local: 2000, page: 30_000 };
  * @returns what the paths have covered, and what not
  * @throws Error with the shortest failing path that it finds, the first difference, and `steps` that repeat it. Also if the
  *   machine itself throws, changes its context in place, breaks an invariant, or cannot start without examples
- * @throws TypeError for a wrong or missing option
+ * @throws TypeError for a wrong or missing option, a function of the test that does not return, or a value that cannot be compared
  * @example
  * await testModel({
  *   machine: checkout,
@@ -44,48 +49,41 @@ export function testModel<M extends AnyStateMachine, App = AnyActor>(
 ): Promise<ModelTestResult>;
 export async function testModel(options: unknown): Promise<ModelTestResult> {
   const { model, harness } = inModel(() => parseOptions(options));
-  return harness.steps ? testSteps(model, harness, harness.steps) : testTours(model, harness);
+  await using run = new TestRun();
+  return await (harness.steps
+    ? testSteps(model, harness, run, harness.steps)
+    : testTours(model, harness, run));
 }
 
 async function testSteps(
   model: SearchModel,
   harness: AnyHarness,
-  steps: readonly ModelStep[],
+  run: TestRun,
+  steps: readonly GivenStep[],
 ): Promise<ModelTestResult> {
-  const subject = { model, runner: createMachineRunner(model) };
-  const take = (trail: Trail, step: ModelStep) => {
-    try {
-      return trail.take(step);
-    } catch (cause) {
-      throw new Error(`The machine cannot take step ${trail.length + 1} of \`steps\`: ${messageOf(cause)}`, {
-        cause,
-      });
-    }
-  };
-  const trails = inModel(() =>
-    (model.inputs ?? [undefined]).map((_, input) => steps.reduce(take, Trail.start(subject, input))),
-  );
+  const trails = inModel(() => takeSteps({ model, runner: createMachineRunner(model) }, steps));
   checkRoutes(harness, model, trails);
   for (const trail of trails) {
-    const mismatch = await execute(harness, trail);
+    const mismatch = await execute(harness, trail, run);
     if (mismatch === null) continue;
-    if (await isCausedByHurry(harness, mismatch))
-      return testSteps(model, { ...harness, isSendSlow: true }, steps);
+    if (await run.adaptTo(mismatch, (one) => execute(harness, one, run)))
+      return testSteps(model, harness, run, steps);
     throw toError(mismatch, [], true);
   }
   const { result, summary } = measureCoverage(model, trails);
-  const events = steps.flatMap((step) => (step.kind === 'event' ? [step.event] : []));
+  const events = steps.flatMap((step) => ('event' in step ? [step.event] : []));
   const report = [
     summary,
     ...(result.uncovered.length > 0
       ? ['Only the given `steps` were taken, so `uncovered` lists all that they leave out.']
       : []),
     ...listUnusedExamples({ ...model, events }).map((type) => `No state handles the event "${type}".`),
+    run.leftovers.describe(harness.stop !== undefined),
   ];
-  return { ...result, cutOff: null, report: report.join('\n\n') };
+  return { ...result, cutOff: null, report: report.filter((text) => text !== '').join('\n\n') };
 }
 
-async function testTours(model: SearchModel, harness: AnyHarness): Promise<ModelTestResult> {
+async function testTours(model: SearchModel, harness: AnyHarness, run: TestRun): Promise<ModelTestResult> {
   const real = inModel(() => searchMachine(model));
   checkNames(real);
   const exploration = { real, chart: null, mutated: [...real.inPlace.fields], isComplete: false };
@@ -102,23 +100,8 @@ async function testTours(model: SearchModel, harness: AnyHarness): Promise<Model
   checkRoutes(harness, model, suite.trails);
   checkExpected(harness, suite.trails);
   const excused = new Set<string>();
-  const run = (trail: Trail) => executePossible(harness, trail, excused);
-  for (const trail of suite.trails) {
-    const first = await run(trail);
-    if (first === null) continue;
-    const { mismatch, isComplete } = await shrink(
-      first,
-      suite.graph,
-      run,
-      SHRINK_MS[harness.browser ? 'page' : 'local'],
-    );
-    if (await isCausedByHurry(harness, mismatch)) return testTours(model, { ...harness, isSendSlow: true });
-    const unfinished = isComplete
-      ? []
-      : ['The time for shortening this path has run out, so a shorter one may fail, too.'];
-    throw toError(mismatch, [...listHints(real, mismatch), ...unfinished], false);
-  }
-  const { result, unreached, untaken, summary } = measureCoverage(model, suite.trails);
+  const trails = await takeSuite(harness, run, real, suite, excused);
+  const { result, unreached, untaken, summary } = measureCoverage(model, trails);
   const isUnchecked = model.invariants !== undefined && (real.isCutOff || real.missing.size > 0);
   const report = [
     summary,
@@ -129,12 +112,15 @@ async function testTours(model: SearchModel, harness: AnyHarness): Promise<Model
     excused.size === 0
       ? ''
       : `The implementation throws on answers to messages that it has not sent, which is no failure: ${[...excused].join('; ')}`,
+    ...[...run.ownTimers.uncovered].map((text) => `No path waits for ${text}.`),
+    run.leftovers.describe(harness.stop !== undefined),
   ];
   return {
     ...result,
     uncovered: [
       ...result.uncovered,
       ...gaps.requests,
+      ...run.ownTimers.uncovered,
       ...(isUnchecked ? ['the invariants in some states'] : []),
     ],
     cutOff: gaps.cutOff?.text ?? null,
@@ -143,22 +129,45 @@ async function testTours(model: SearchModel, harness: AnyHarness): Promise<Model
 }
 
 /**
- * Whether a failing path passes if each `send` gets real time. Nothing shows whether a promise waits for real input or for
- * a later step, and giving that time to all tests would make many of them slow.
+ * Takes the planned paths, and then those that wait for the implementation's own timers.
+ * @returns all of them
+ * @throws Error with the shortest failing path that it finds
  */
-async function isCausedByHurry(harness: AnyHarness, { hasHurried, trail }: Mismatch): Promise<boolean> {
-  if (!hasHurried || harness.isSendSlow) return false;
-  return (await execute({ ...harness, isSendSlow: true }, trail)) === null;
+async function takeSuite(
+  harness: AnyHarness,
+  run: TestRun,
+  search: Search,
+  suite: Suite,
+  excused: Set<string>,
+): Promise<Trail[]> {
+  const take = (trail: Trail) => executePossible(harness, trail, run, excused);
+  const plannedSteps = suite.trails.reduce((sum, { length }) => sum + length, 0);
+  const taken: Trail[] = [];
+  for (const trails of [suite.trails, run.ownTimers.listPaths(Math.max(plannedSteps, MIN_TIMER_STEPS))])
+    for (const trail of trails) {
+      taken.push(trail);
+      const first = await take(trail);
+      if (first === null) continue;
+      const maxMs = SHRINK_MS[harness.browser ? 'page' : 'local'];
+      const { mismatch, isComplete } = await shrink(first, suite.graph, take, maxMs);
+      if (await run.adaptTo(mismatch, take)) return takeSuite(harness, run, search, suite, excused);
+      const unfinished = isComplete
+        ? []
+        : ['The time for shortening this path has run out, so a shorter one may fail, too.'];
+      throw toError(mismatch, [...listHints(search, mismatch), ...unfinished], false);
+    }
+  return taken;
 }
 
 /** Like `execute`, but a path goes on without a message that no cluster sends at that point, if the node throws on it. */
 async function executePossible(
   harness: AnyHarness,
   given: Trail,
+  run: TestRun,
   excused: Set<string>,
 ): Promise<Mismatch | null> {
   for (let trail = given; ;) {
-    const mismatch = await execute(harness, trail);
+    const mismatch = await execute(harness, trail, run);
     const unasked = mismatch !== null && 'cause' in mismatch ? findUnasked(mismatch.trail) : undefined;
     if (unasked === undefined) return mismatch;
     excused.add(
@@ -199,7 +208,7 @@ function listHints({ missing }: Search, mismatch: Mismatch): string[] {
 
 function toError(mismatch: Mismatch, notes: readonly string[], isGiven: boolean): Error {
   return new Error(
-    formatMismatch(mismatch, notes, isGiven),
+    inModel(() => formatMismatch(mismatch, notes, isGiven)),
     'cause' in mismatch ? { cause: mismatch.cause } : {},
   );
 }

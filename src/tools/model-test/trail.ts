@@ -108,7 +108,7 @@ export class Trail {
   take(step: ModelStep): Trail {
     if (step.kind === 'wait') return new Trail(this.subject, this, step).#wait(step.waitMs);
     if (step.kind === 'event') return new Trail(this.subject, this, step).#send(step.event);
-    const ended = this.#findCall(step);
+    const ended = this.findCall(step);
     const { actor, call, child, isLate } = ended;
     const { outputs, errors } = this.subject.model;
     const data =
@@ -122,7 +122,8 @@ export class Trail {
     return isLate ? next : next.#send({ type, ...data, actorId: child.id });
   }
 
-  #findCall({ actor, call }: Ending): OpenCall {
+  /** The call that a step would end. @throws ImpossibleStep */
+  findCall({ actor, call }: Ending): OpenCall {
     const open = this.calls.filter((one) => one.actor === actor && one.call === (call ?? one.call));
     const found = open.find(({ isLate }) => !isLate) ?? open.at(-1);
     if (found !== undefined) return found;

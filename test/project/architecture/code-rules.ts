@@ -62,6 +62,7 @@ export const CODE_RULES: readonly CodeRule[] = [
     except: {
       'src/core/xstate/': 'it has these functions',
       'src/core/platform/loader/': "it uses the private fields of Node's modules",
+      'src/tools/model-test/real-work.ts': "it uses the private fields of Node's timers",
     },
   },
   {

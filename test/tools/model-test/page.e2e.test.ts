@@ -1,5 +1,5 @@
 import { readFileSync } from 'node:fs';
-import { transformSync } from 'esbuild';
+import { buildSync, transformSync } from 'esbuild';
 import type { Browser, Page } from 'playwright-core';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { assign, createMachine, fromPromise } from 'xstate';
@@ -31,7 +31,7 @@ const testPage = (form: string, options: object) =>
     machine: checkout,
     browser,
     open: (page) => serve(page, HTML, form),
-    routes: { charge: '**/charge' },
+    routes: { charge: '/charge' },
     send: (page, { type }) => page.getByRole('button', { name: type }).click(),
     read: (page) => page.getByRole('status').textContent(),
     ...options,
@@ -116,5 +116,56 @@ describe('a page', { timeout: 600_000 }, () => {
       maxSteps: SOAK ? 300 : 40,
     });
     expect(uncovered).toEqual([]);
+  });
+
+  it('with Preact runs its effects after a frame, and its own timers fire', async ({ skip }) => {
+    skip(executable === null, NO_BROWSER);
+    const machine = createMachine(
+      {
+        initial: 'idle',
+        states: {
+          idle: { on: { save: 'saving' } },
+          saving: { invoke: { src: 'save', onDone: 'saved', onError: 'failed' } },
+          saved: { after: { 1000: 'fading' } },
+          fading: { after: { 500: 'gone' } },
+          gone: {},
+          failed: {},
+        },
+      },
+      { actors: { save: fromPromise(async () => null) } },
+    );
+    const test = (retries: boolean, options: object) => {
+      const contents = `import { h, render } from 'preact';
+        import { useEffect, useState } from 'preact/hooks';
+        const DELAYS = { saved: ['fading', 1000], fading: ['gone', 500], failed: ${retries} && ['saving', 3000] };
+        function Note() {
+          const [status, set] = useState('idle');
+          useEffect(() => {
+            if (status === 'saving') fetch('/api/save?id=1', { method: 'POST' }).then(({ ok }) => set(ok ? 'saved' : 'failed'));
+            if (DELAYS[status]) setTimeout(() => set(DELAYS[status][0]), DELAYS[status][1]);
+          }, [status]);
+          return [h('button', { onClick: () => set('saving') }, 'save'), h('output', null, status)];
+        }
+        render(h(Note), document.querySelector('main'));`;
+      const stdin = { contents, resolveDir: import.meta.dirname };
+      const script = buildSync({ stdin, bundle: true, write: false }).outputFiles[0]!.text;
+      return testModel({
+        machine,
+        browser,
+        open: (page) => serve(page, `<main></main><script>${script}</script>`),
+        routes: { save: '/api/save' },
+        canSend: (state) => state.matches('idle'),
+        send: (page) => page.click('button'),
+        read: (page) => page.textContent('output'),
+        ...options,
+      });
+    };
+    const steps = [
+      { kind: 'event', event: { type: 'save' } },
+      { kind: 'result', actor: 'save' },
+      { kind: 'wait', waitMs: 1500 },
+    ];
+    expect((await test(false, SOAK ? {} : { steps })).covered).toContain('state gone');
+    expect(failingSteps(await test(true, {}).catch((error) => error))).toBe('save, save error, wait 3 s');
   });
 });

@@ -3,6 +3,9 @@
 /** Each virtual entry of the table is computed from these. The first two are the wall clock and the monotonic clock. */
 export type Source = 'Date.now()' | 'performance.now()' | 'Math.random()' | 'crypto';
 
+/** What a world may ask about a timer that a program has started. */
+export type TimerTraits = { readonly repeats: boolean; hasRef(): boolean };
+
 /** What a world leaves out stays real. */
 export type World = {
   /**
@@ -12,7 +15,7 @@ export type World = {
    */
   readonly read?: (source: Source, name: string) => number | undefined;
   /** Starts a timer, and returns a function that cancels it. `fire` enters the world by itself. */
-  readonly startTimer?: (delayMs: number, fire: () => void) => () => void;
+  readonly startTimer?: ((delayMs: number, fire: () => void, traits?: TimerTraits) => () => void) | undefined;
   /** Receives the name of each function that is about to call `startTimer`. */
   readonly onTimer?: (name: string) => void;
   /** Receives a call that this world cannot simulate, with what to use instead. */
@@ -21,6 +24,8 @@ export type World = {
   readonly onPromise?: ((promise: Promise<unknown>) => void) | undefined;
   /** Receives a call that stays real, and whose result may differ between equal runs. */
   readonly watch?: (name: string) => void;
+  /** Whether the console leaves out a line, given the arguments of the call. */
+  readonly mutes?: (args: readonly unknown[]) => boolean;
 };
 
 type State = {

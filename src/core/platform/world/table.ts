@@ -28,7 +28,11 @@ function watched(paths: readonly string[]): Entry[] {
 
 /** The console of a test runner reads the clock and starts timers, which must not count as calls of the machine. */
 function output(path: string): Entry {
-  return { path, kind: 'output', answer: ({ real }) => outsideWorld(real) };
+  return {
+    path,
+    kind: 'output',
+    answer: ({ world, args, real }) => (world.mutes?.(args) ? undefined : outsideWorld(real)),
+  };
 }
 
 const AT_ONCE = 'a step must do all its work at once, so raise an event, or wait with "after"';
@@ -39,9 +43,12 @@ function refuseTick(call: Call): unknown {
   return call.world.refuse && !isCalledByNode() ? refuse(call, AT_ONCE) : call.real();
 }
 
-/** Whether the caller of an entry is a module of Node. Above it are this function, `refuseTick` and two of install.ts. */
+/** Whether the caller of an entry is a module of Node. It has called a proxy, so its frame follows that of the trap. */
 function isCalledByNode(): boolean {
-  return process.getBuiltinModule('node:util').getCallSites(5)[4]?.scriptName.startsWith('node:') === true;
+  const frames = process.getBuiltinModule('node:util').getCallSites(10);
+  const trap = frames.findIndex(({ functionName }) => functionName === 'apply');
+  if (trap < 0) throw new Error('the stack does not show the trap `apply` of world/install.ts');
+  return frames[trap + 1]?.scriptName.startsWith('node:') === true;
 }
 
 function listNodeEntries(): Entry[] {

@@ -1,5 +1,5 @@
 import { asObject } from '../../util/containers.ts';
-import { enterAsync, type World } from './current.ts';
+import { enterAsync, outsideWorld, type TimerTraits, type World } from './current.ts';
 import { type Call, type Entry, refuse } from './entry.ts';
 
 /** The entries that wait. They run on `World.startTimer`, and a world without it refuses them. */
@@ -15,7 +15,7 @@ class Timeout {
   readonly #world: World;
   readonly #delayMs: number;
   readonly #callback: () => void;
-  readonly #repeats: boolean;
+  readonly repeats: boolean;
   #cancel = () => {};
   #isClosed = false;
   #hasRef = true;
@@ -27,21 +27,23 @@ class Timeout {
     this.#world = world;
     this.#delayMs = repeats ? Math.max(1, delayMs) : delayMs;
     this.#callback = callback;
-    this.#repeats = repeats;
+    this.repeats = repeats;
     this.refresh();
   }
 
   refresh(): this {
     this.#cancel();
     if (this.#isClosed) return this;
-    this.#cancel = this.#world.startTimer!(this.#delayMs, () => {
-      this.#cancel = () => {};
-      if (this.#repeats) this.refresh();
-      else numbered.delete(this.#number!);
-      enterAsync(this.#world, () => this.#callback());
-    });
+    this.#cancel = (this.#world.startTimer ?? startRealTimer)(this.#delayMs, this.#fire, this);
     return this;
   }
+
+  readonly #fire = () => {
+    this.#cancel = () => {};
+    if (this.repeats) this.refresh();
+    else numbered.delete(this.#number!);
+    enterAsync(this.#world, this.#callback);
+  };
 
   close(): this {
     this.#isClosed = true;
@@ -78,6 +80,13 @@ class Timeout {
     numbered.set(this.#number, this);
     return this.#number;
   }
+}
+
+/** A program may refresh a timer after its world has ended. */
+function startRealTimer(delayMs: number, fire: () => void, traits?: TimerTraits): () => void {
+  const real = outsideWorld(() => setTimeout(fire, delayMs));
+  if (!traits?.hasRef()) asObject<{ unref(): void }>(real).unref?.();
+  return () => clearTimeout(real);
 }
 
 function timer(path: string, start: (call: Call) => unknown): Entry {

@@ -1,0 +1,219 @@
+import { readFile } from 'node:fs/promises';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { describe, expect, it } from 'vitest';
+import { type AnyStateMachine, createMachine, fromPromise } from 'xstate';
+import { sleepReally } from '../../../src/core/platform/real-time.ts';
+import { testModel } from '../../../src/tools/model-test/index.ts';
+import { failingSteps, pastedOptions } from './support.ts';
+
+const create = (config: object): AnyStateMachine =>
+  createMachine(config as never, { actors: { charge: fromPromise(async () => null) } });
+const failureOf = (test: Promise<unknown>) => test.catch((error) => error) as Promise<Error>;
+const flipping = { off: { on: { flip: 'on', drop: 'broken' } }, on: { on: { flip: 'off', drop: 'fused' } } };
+const lamp = create({ initial: 'off', states: { ...flipping, broken: {}, fused: {} } });
+const nextOf = (status: string, type: string): string => Object(flipping)[status]?.on[type] ?? status;
+
+const spoil = (app: { status: string }) => Object.assign(app, { status: 'spoilt' });
+
+/** Tests a lamp that calls a function after each change. */
+const testLamp = (onChange: (app: { status: string }) => unknown, options: object = {}) =>
+  testModel({
+    machine: lamp,
+    start: () => ({ status: 'off' }),
+    send(app, { type }) {
+      const before = app.status;
+      app.status = nextOf(before, type);
+      if (app.status !== before) onChange(app);
+    },
+    read: ({ status }) => status,
+    ...options,
+  });
+
+describe("the implementation's own timers", () => {
+  it('fire, even if the next step would cancel them', async () => {
+    let timer: NodeJS.Timeout | undefined;
+    const dim = (app: { status: string }) => {
+      clearTimeout(timer);
+      if (app.status === 'on') timer = setTimeout(() => (app.status = 'off'), 5000);
+    };
+    const failure = await failureOf(testLamp(dim));
+    expect(failingSteps(failure)).toBe('flip, wait 5 s');
+    await expect(testLamp(dim, pastedOptions(failure))).rejects.toThrow('They differ');
+  });
+
+  it('fire in a later state, after another timer, and at a later tick', async () => {
+    const inLaterState = (app: { status: string }) =>
+      app.status === 'on' && setTimeout(() => app.status === 'fused' && spoil(app), 100);
+    const afterAnother = (app: { status: string }) =>
+      sleep(10).then(() => sleep(9000).then(() => spoil(app)));
+    const atLaterTick = (app: { status: string }, ticks = 0) =>
+      setInterval(() => ++ticks > 30 && spoil(app), 1000);
+    for (const onChange of [inLaterState, afterAnother, atLaterTick])
+      expect(failingSteps(await failureOf(testLamp(onChange)))).toMatch(/wait [^,]*$/);
+  });
+
+  it('are listed if they are pending after `stop`, and pass if they do no harm', async () => {
+    const { uncovered, report } = await testLamp(() => setInterval(() => {}, 2000), { stop() {} });
+    expect([uncovered, report]).toEqual([
+      [],
+      expect.stringContaining('pending after `stop`: an interval of 2 s.'),
+    ]);
+    const timers: NodeJS.Timeout[] = [];
+    const stop = () => timers.splice(0).map(clearInterval);
+    const tidy = await testLamp(() => timers.push(setInterval(() => {}, 2000)), { stop });
+    expect(tidy.report).not.toMatch('pending');
+  });
+
+  it('all fire during a long wait, each after the promises of the one before', async () => {
+    let [ticks, settled] = [0, 0];
+    const tick = async () => {
+      if (ticks++ !== settled) return;
+      await Promise.resolve().then(
+        () => ticks % 777 || new Promise((resolve) => process.nextTick(process.nextTick, resolve)),
+      );
+      settled += 1;
+    };
+    const steps = [{ kind: 'wait', waitMs: 5_000_000 }] as const;
+    const read = () => (settled === ticks ? 'off' : 'late');
+    await testModel({
+      machine: lamp,
+      start: () => setInterval(tick, 1000),
+      read,
+      stop: clearInterval,
+      steps,
+    });
+    expect(settled).toBe(5000);
+  });
+});
+
+describe('what a path leaves', () => {
+  it('does not freeze a module that all paths share, nor its later use', async () => {
+    const jobs: (() => void)[] = [];
+    const flush = () => jobs.splice(0).map((job) => job());
+    const schedule = (job: () => void) => jobs.push(job) === 1 && setTimeout(flush, 50);
+    const machine = create({
+      initial: 'idle',
+      states: { idle: { on: { go: 'busy' } }, busy: { after: { 50: 'done' } }, done: {} },
+      context: ({ input }: never) => ({ input }),
+    });
+    const test = (steps: object) =>
+      testModel({
+        machine,
+        inputs: [1, 2],
+        start: () => ({ status: 'idle' }),
+        send(app) {
+          app.status = 'busy';
+          schedule(() => (app.status = 'done'));
+        },
+        read: ({ status }) => status,
+        stop: () => schedule(() => {}),
+        ...steps,
+      });
+    await test({
+      steps: [
+        { kind: 'event', event: { type: 'go' } },
+        { kind: 'wait', waitMs: 50 },
+      ],
+    });
+    await new Promise<void>(schedule);
+  });
+
+  it('keeps the interval of a shared server running', async () => {
+    let [seat, sweeper] = [{ status: 'open' }, undefined as NodeJS.Timeout | undefined];
+    const { uncovered } = await testModel({
+      machine: create({
+        initial: 'open',
+        context: ({ input }: never) => ({ input }),
+        states: { open: { after: { 60000: 'closed' } }, closed: {} },
+      }),
+      inputs: [1, 2],
+      start() {
+        sweeper ??= setInterval(() => (seat.status = 'closed'), 60_000);
+        seat = { status: 'open' };
+      },
+      read: () => seat.status,
+    });
+    clearInterval(sweeper);
+    expect(uncovered).toEqual([]);
+  });
+
+  it('does not fire into the next path', async () => {
+    let [drafts, paths] = [0, 0];
+    const start = () => ({ status: drafts === 0 ? 'off' : 'dirty', number: paths++ });
+    const result = await testLamp(() => setTimeout(() => drafts++, 100), { start, stop: () => (drafts = 0) });
+    expect(paths).toBe(result.paths);
+  });
+});
+
+describe('a step', () => {
+  it('waits for the files that it reads without an await', async () => {
+    const send = (app: { status: string }, { type }: { type: string }) =>
+      void readFile(import.meta.filename).then(() => (app.status = nextOf(app.status, type)));
+    expect((await testLamp(() => {}, { send })).uncovered).toEqual([]);
+  });
+
+  it('says that a real timer may explain a difference', async () => {
+    const controller = new AbortController();
+    const send = (app: { status: string }) =>
+      void sleepReally(600_000, controller.signal).then(() => (app.status = 'on'));
+    const failure = await failureOf(testLamp(() => {}, { send }));
+    controller.abort();
+    expect(failure.message).toMatch('has started a real timer of 10 min');
+  });
+
+  it('lets `read` sleep, while the simulated clock stands', async () => {
+    const read = async ({ status }: { status: string }) => {
+      await sleep(2);
+      return performance.now() === 0 ? status : 'moved';
+    };
+    expect((await testLamp(() => {}, { read })).uncovered).toEqual([]);
+  });
+
+  it('fails if nothing catches the failure of a stub', async () => {
+    const test = (handle: (call: Promise<unknown>) => unknown) =>
+      testModel({
+        machine: create({ invoke: { src: 'charge', onError: {} } }),
+        start: ({ stubs }) => void handle(stubs.charge!()),
+        read: () => ({}),
+      });
+    await test((call) => call.catch(() => {}));
+    await expect(test(() => {})).rejects.toThrow('nothing catches it: simulated failure of charge');
+  });
+});
+
+describe.concurrent('every wait ends', () => {
+  const dialog = create({
+    initial: 'idle',
+    states: { idle: { on: { remove: 'asking' } }, asking: { on: { yes: 'removed' } }, removed: {} },
+  });
+  const testDialog = (question: string) =>
+    testModel({
+      machine: dialog,
+      start: () => ({ status: 'idle', answer() {} }),
+      async send(list, { type }) {
+        if (type === 'yes') return list.answer();
+        if (list.status !== 'idle') return;
+        list.status = question;
+        await new Promise<void>((resolve) => (list.answer = resolve));
+        list.status = 'removed';
+      },
+      read: ({ status }) => status,
+    });
+
+  it('a method may await a later event', async () => {
+    expect((await testDialog('asking')).uncovered).toEqual([]);
+  });
+
+  it('a difference names the `send` that has not returned', async () => {
+    await expect(testDialog('idle')).rejects.toThrow(
+      '`send` has returned for the step "remove" has not settled',
+    );
+  });
+
+  it('an error names a `read` that is stuck, and its step', async () => {
+    const read = ({ status }: { status: string }) => (status === 'on' ? new Promise(() => {}) : status);
+    await expect(
+      testLamp(() => {}, { read, steps: [{ kind: 'event', event: { type: 'flip' } }] }),
+    ).rejects.toThrow(/^`read` does not return[\s\S]*at step 1 of the path: flip/);
+  });
+});
