@@ -1,11 +1,22 @@
 import { spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
-import { cpSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import {
+  closeSync,
+  cpSync,
+  mkdtempSync,
+  openSync,
+  readdirSync,
+  readFileSync,
+  rmSync,
+  writeFileSync,
+} from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Worker } from 'node:worker_threads';
 import { beforeEach, expect, it, onTestFinished } from 'vitest';
 import { findLockHolder, lockDirectory } from '../../src/core/storage/files/data-directory.ts';
+import { openDirectory } from '../../src/core/storage/files/durable-directory.ts';
+import { tryLockRange } from '../../src/core/storage/files/range-lock.ts';
 import { SOAK } from '../support/more.ts';
 
 const INIT = { src: 'c0', dest: 'n1', body: { type: 'init', msg_id: 1, node_id: 'n1', node_ids: ['n1'] } };
@@ -73,6 +84,30 @@ it('still holds after its own process has read and copied the directory', async 
   expect(findLockHolder(copy)).toBeNull();
 });
 
+// Operators delete files that look like stale locks. The kernel locks the inode, so a new file of that name was free.
+it('still holds after all files with "lock" in their names are deleted', async () => {
+  const first = await start();
+  for (const name of readdirSync(directory)) if (name.includes('lock')) rmSync(join(directory, name));
+  expect(findLockHolder(directory)).toBe(first.pid);
+  expect((await start()).outcome).toContain(`in use by process ${first.pid};`);
+  await first.kill();
+  expect((await start()).outcome).toContain('init_ok');
+});
+
+it('excludes a node of format 26, which locks only a file, and is refused while one runs', () => {
+  const lockAsFormat26 = () => {
+    const file = openSync(join(directory, '.lock-holder-lock'), 'a');
+    onTestFinished(() => closeSync(file));
+    return tryLockRange(file, { first: 1, last: 2 ** 32 + 26 }, 'exclusive');
+  };
+  const release = lockDirectory(directory);
+  expect(lockAsFormat26()).toBe(false);
+  release();
+  expect(lockAsFormat26()).toBe(true);
+  expect(findLockHolder(directory)).toBe(26);
+  expect(() => lockDirectory(directory)).toThrow('in use by process 26;');
+});
+
 it('holds between threads, and ends with its thread', async () => {
   const module = new URL('../../src/core/storage/files/data-directory.ts', import.meta.url);
   const code = `require(${JSON.stringify(module.pathname)}).lockDirectory(${JSON.stringify(directory)});
@@ -90,6 +125,17 @@ it('is not inherited by a child process', async () => {
   await run([process.execPath, '-e', 'console.log(); setInterval(() => {}, 1000)']);
   release();
   expect(findLockHolder(directory)).toBeNull();
+});
+
+// LMDB leaves its descriptor of data.mdb to child processes, also that of the copy that a defragmentation makes.
+it.runIf(process.platform === 'linux')('leaves no file of the directory to a child process', async () => {
+  const opened = await openDirectory(directory);
+  onTestFinished(opened.close);
+  const listChildsFiles = () => String(spawnSync('ls', ['-l', '/proc/self/fd']).stdout);
+  expect(listChildsFiles()).toContain('0 -> ');
+  expect(listChildsFiles()).not.toContain(directory);
+  await opened.shrink();
+  expect(listChildsFiles()).not.toContain(directory);
 });
 
 it('works beside the files that a crash of an earlier release has left', async () => {

@@ -1,10 +1,15 @@
+import { spawnSync } from 'node:child_process';
 import { once } from 'node:events';
+import { mkdtempDisposableSync } from 'node:fs';
 import { type AddressInfo, createServer, Socket } from 'node:net';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
 import { Resvg } from '@resvg/resvg-js';
 import { createInspector } from '@statelyai/inspect';
 import { parseEDNString } from 'edn-data';
 import elk from 'elkjs/lib/elk.bundled.js';
 import type { ElkNode } from 'elkjs/lib/elk-api.js';
+import { open } from 'lmdb';
 import pg from 'pg';
 import { collectDefaultMetrics, Registry } from 'prom-client';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
@@ -74,6 +79,17 @@ it('pg, in src/server/stores/postgres/host.ts, leaves the socket open if it has 
   await pool.end();
   expect(socket.readyState).toBe('open');
 });
+
+it.runIf(process.platform === 'linux')(
+  'lmdb, in src/core/storage/files/lmdb-engine.ts, leaves its file to child processes',
+  async () => {
+    using directory = mkdtempDisposableSync(join(tmpdir(), 'actorum-lmdb-'));
+    const database = open({ path: directory.path, noSubdir: false });
+    const files = String(spawnSync('ls', ['-l', '/proc/self/fd']).stdout);
+    await database.close();
+    expect(files).toContain(join(directory.path, 'data.mdb'));
+  },
+);
 
 it('prom-client, in src/server/routes/metrics.ts, gives gauges the suffix of counters', async () => {
   const register = new Registry();

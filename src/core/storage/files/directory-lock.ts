@@ -4,15 +4,18 @@ import { StorageError } from '../storage-error.ts';
 import { findLockedRange, tryLockRange } from './range-lock.ts';
 
 /**
- * The lock of a data directory is a lock on a range of bytes in one of its files. It belongs to the open file, so it
- * holds whatever else its process does with the directory. The kernel releases it when the process ends, and it also
- * holds between containers.
+ * A node locks its data directory itself, which nobody can delete without the data. The lock belongs to the open
+ * directory, so it holds whatever else its process does with the files. The kernel releases it when the process ends,
+ * and it also holds between containers.
  *
- * The range starts at byte 1 and ends at `PID_LIMIT` plus the holder's process id. So it names its holder without a
- * write, also on a full disk. A release of format 25 locks the byte at its process id, which lies within that range.
+ * A directory cannot be opened for writing, so it takes only shared locks. A node therefore takes one, and then gives up
+ * if there is another. Before that, it locks `LOCK_FILE` exclusively, so that one of two simultaneous starts wins.
+ * Releases up to format 26 lock only that file.
+ *
+ * Each lock is on a range of bytes, from 1 to `PID_LIMIT` plus the holder's process id. So it names its holder without
+ * a write, also on a full disk. A release of format 25 locks the byte at its process id, which lies within that range.
  */
 
-/** The file is never deleted, because the kernel locks its inode. */
 const LOCK_FILE = '.lock-holder-lock';
 const PID_LIMIT = 2 ** 32;
 const RANGE = { first: 1, last: PID_LIMIT + process.pid };
@@ -26,14 +29,19 @@ const ATTEMPTS = 5;
  */
 export function acquireLock(directory: string): () => void {
   using cleanup = new DisposableStack();
-  const file = cleanup.adopt(openSync(join(directory, LOCK_FILE), 'a', 0o600), closeSync);
+  lockAlone(cleanup.adopt(openSync(join(directory, LOCK_FILE), 'a', 0o600), closeSync), 'exclusive');
+  lockAlone(cleanup.adopt(openSync(directory, 'r'), closeSync), 'shared');
+  const held = cleanup.move();
+  return () => held.dispose();
+}
+
+/** Locks a file or a directory, and throws unless that is its only lock. */
+function lockAlone(file: number, mode: 'exclusive' | 'shared'): void {
   for (let attempt = 0; attempt < ATTEMPTS; attempt += 1) {
-    if (tryLockRange(file, RANGE)) {
-      const held = cleanup.move();
-      return () => held.dispose();
-    }
+    const isLocked = tryLockRange(file, RANGE, mode);
     const holder = findHolder(file);
     if (holder !== null) throw createInUseError(holder);
+    if (isLocked) return;
   }
   throw new StorageError(
     'unusable',
@@ -44,14 +52,12 @@ export function acquireLock(directory: string): () => void {
 
 /** Returns the id that the holder of the lock has in its own container; null for none. Creates no file. */
 export function readLockHolder(directory: string): number | null {
-  const path = join(directory, LOCK_FILE);
-  if (!existsSync(path)) return null;
-  const file = openSync(path, 'r');
-  try {
-    return findHolder(file);
-  } finally {
-    closeSync(file);
+  using cleanup = new DisposableStack();
+  for (const path of [directory, join(directory, LOCK_FILE)].filter(existsSync)) {
+    const holder = findHolder(cleanup.adopt(openSync(path, 'r'), closeSync));
+    if (holder !== null) return holder;
   }
+  return null;
 }
 
 function findHolder(file: number): number | null {

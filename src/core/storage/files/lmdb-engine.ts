@@ -8,6 +8,7 @@ import type { DiskFailure } from '../../runtime/ports.ts';
 import type { Engine, Key, Put } from '../engine.ts';
 import { PAGE_BYTES } from '../journal.ts';
 import { StorageError } from '../storage-error.ts';
+import { closeOnExec } from './close-on-exec.ts';
 import { reserveBytesOf } from './disk-space.ts';
 import { ADVICE_BY_KIND, syncDirectory } from './journal-file.ts';
 import { checkLmdbFile } from './lmdb-file.ts';
@@ -75,6 +76,8 @@ export class LmdbEngine implements Engine<Bytes> {
     let db: Database | undefined;
     try {
       db = open<Buffer, Buffer>({ ...LMDB_OPTIONS, path: directory, readOnly: isReadOnly });
+      // A child process could otherwise write to the file, and would keep its space after a defragmentation.
+      closeOnExec(file);
       return new LmdbEngine(db, file);
     } catch (error) {
       await db?.close();
