@@ -15,7 +15,14 @@ import {
 } from '../../../core/wire/format.ts';
 import { isAway, type Use } from './host.ts';
 import { fenceOutdatedWorkers, type Installed, migrate, needsMigration, readInstalled } from './migrate.ts';
-import { describeBlockers, hasGivenUp, limitLocks, listLockHolders } from './migration-locks.ts';
+import {
+  beginLocking,
+  describeBlockers,
+  findCommon,
+  hasGivenUp,
+  listLockHolders,
+  Patience,
+} from './migration-locks.ts';
 import type { PostgresPool } from './pool.ts';
 import { Primary } from './primary.ts';
 import { queryReadCommitted, REQUIRED_SETTINGS } from './read-committed.ts';
@@ -138,6 +145,7 @@ export class Database {
    */
   #timeouts = 0;
   #cluster: string | undefined;
+  readonly #patience = new Patience();
   readonly #timeoutsAtUse = new WeakMap<pg.PoolClient, number>();
 
   /** @throws UsageError when the URL is malformed */
@@ -376,24 +384,26 @@ export class Database {
   async #tryMigration(): Promise<void> {
     const { schema } = this.#options;
     const holders = await listLockHolders(this.read, schema);
+    const [beganMs, patienceMs] = [monotonicMs(), this.#patience.take(holders)];
     try {
-      await this.transaction('read committed', READ_MS, (query) => this.#migrate(query));
+      await this.transaction('read committed', READ_MS, (query) => this.#migrate(query, patienceMs));
     } catch (error) {
       if (!(error instanceof DatabaseFailure && hasGivenUp(error))) throw error;
-      const blockers = describeBlockers(holders, await listLockHolders(this.read, schema));
+      const blockers = findCommon(holders, await listLockHolders(this.read, schema));
+      this.#patience.add(blockers, beganMs);
       throw new MigrationBlocked(
-        `the migration of the schema ${schema} waits for ${blockers}`,
+        `the migration of the schema ${schema} waits for ${describeBlockers(blockers)}`,
         'let that transaction finish, such as a backup; the running workers go on meanwhile',
       );
     }
   }
 
-  async #migrate(query: Query): Promise<void> {
+  async #migrate(query: Query, patienceMs: number): Promise<void> {
     const { schema, log, timeoutMs } = this.#options;
     await query('select pg_advisory_xact_lock($1)', [hash(0, `actorum ${schema}`)]);
     const installed = await this.#readInstalled(query);
     if (!needsMigration(installed)) return;
-    if (installed !== null) await limitLocks(query, timeoutMs);
+    if (installed !== null) await beginLocking(query, timeoutMs, patienceMs);
     const outdated =
       installed && installed.version < PREVIOUS_FORMAT ? await fenceOutdatedWorkers(query) : [];
     if (outdated.length > 0)

@@ -1,6 +1,7 @@
 import { randomId } from '../../../core/platform/entropy.ts';
 import { hash } from '../../../core/util/hash.ts';
 import { FORMAT, PREVIOUS_FORMAT } from '../../../core/wire/format.ts';
+import { handOverNewObjects, listObjects } from './migration-owner.ts';
 import { FUNCTIONS, MIGRATIONS } from './schema.ts';
 
 export type Query = <Row>(text: string, values?: readonly unknown[]) => Promise<Row[]>;
@@ -65,9 +66,11 @@ export async function migrate(query: Query, schema: string, installed: Installed
   const schemas = await query('select from pg_namespace where nspname = $1', [schema]);
   if (schemas.length === 0) await query('create schema $schema');
   await query('set local search_path = $schema');
+  const oldObjects = installed && (await listObjects(query));
   for (const migration of MIGRATIONS.slice(installed?.migrations ?? 0)) await query(migration);
   if (needsFunctions(installed?.label ?? null))
     await query(`${FUNCTIONS}; comment on table store is '${LABEL}'`);
+  if (oldObjects !== null) await handOverNewObjects(query, oldObjects);
   await query(
     `insert into store (version, migrations, cluster, secret) values ($1, $2, $3, $4) on conflict (is_one) do update
      set version = greatest(store.version, excluded.version), migrations = greatest(store.migrations, excluded.migrations)`,

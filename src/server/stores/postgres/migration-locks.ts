@@ -1,14 +1,18 @@
+import { monotonicMs } from '../../../core/platform/clock.ts';
 import type { Query } from './migrate.ts';
+import { VIEWS } from './schema.ts';
 
 /**
- * Keeps a migration from stopping the running workers. While a statement waits for an exclusive lock, PostgreSQL queues
- * all later statements on that table behind it. So the migration gives up soon, and is repeated after a pause.
+ * Gets a migration its locks, without stopping the running workers. While a statement waits for an exclusive lock,
+ * PostgreSQL queues all later statements on that table behind it. So an attempt gives up soon, and is repeated after a
+ * pause. Overlapping queries would defeat every such attempt, so the next one stays in the queue for longer once the
+ * transactions that were in the way have ended. A backup does not end, and so earns no such patience.
  */
 
-/** The longest wait for one lock, and between two statements, as shares of a lease. */
-const LEASE_SHARE = { lock: 1 / 20, idle: 1 / 3 } as const;
-/** It stays below the `lock_timeout` of the workers' functions, which would otherwise fail first. */
-const MAX_LOCK_WAIT_MS = 500;
+/** The longest wait for a table, usually and with patience, and between two statements, as shares of a lease. */
+const LEASE_SHARE = { lock: 1 / 20, patientLock: 1 / 4, idle: 1 / 3 } as const;
+/** The waits for a table stay below the `lock_timeout` of the workers' functions, which would otherwise fail first. */
+const MAX_WAIT_MS = { lock: 500, patientLock: 1000, readers: 60_000 } as const;
 /** The SQLSTATE codes of a lock timeout, a deadlock, and a transaction that was idle for too long. */
 const GAVE_UP = /^(?:55P03|40P01|25P03)$/;
 
@@ -21,13 +25,41 @@ export type LockHolder = {
   readonly tables: string;
 };
 
-/** Limits how long the transaction of `query` waits for a lock, and keeps its locks if this process stalls. */
-export async function limitLocks(query: Query, leaseMs: number): Promise<void> {
-  const lockMs = Math.ceil(Math.min(MAX_LOCK_WAIT_MS, LEASE_SHARE.lock * leaseMs));
-  const idleMs = Math.ceil(LEASE_SHARE.idle * leaseMs);
-  await query(
-    `set local lock_timeout = ${lockMs}; set local idle_in_transaction_session_timeout = ${idleMs}`,
+/** Remembers which transactions have defeated an attempt, and how long they have taken to end. */
+export class Patience {
+  #blocked: { readonly blockers: readonly LockHolder[]; readonly sinceMs: number } | null = null;
+
+  /** Returns how long the attempt that begins now may delay readers. It is 0 while an earlier blocker remains. */
+  take(holders: readonly LockHolder[]): number {
+    if (this.#blocked === null || findCommon(this.#blocked.blockers, holders).length > 0) return 0;
+    const { sinceMs } = this.#blocked;
+    this.#blocked = null;
+    return Math.min(MAX_WAIT_MS.readers, 2 * (monotonicMs() - sinceMs));
+  }
+
+  /** Records an attempt that began at `sinceMs`, and has given up. */
+  add(blockers: readonly LockHolder[], sinceMs: number): void {
+    this.#blocked ??= { blockers, sinceMs };
+  }
+}
+
+/**
+ * Locks the views, and limits how long the transaction of `query` waits for each further lock, and keeps its locks if
+ * this process stalls. The views come first: no worker reads them, and their readers then leave the tables, too.
+ * @param patienceMs the result of `Patience.take`
+ */
+export async function beginLocking(query: Query, leaseMs: number, patienceMs: number): Promise<void> {
+  const limitOf = (kind: 'lock' | 'patientLock') => Math.min(MAX_WAIT_MS[kind], LEASE_SHARE[kind] * leaseMs);
+  const waitAtMost = (ms: number) =>
+    query(`set local lock_timeout = ${Math.ceil(Math.max(ms, limitOf('lock')))}`);
+  await query(`set local idle_in_transaction_session_timeout = ${Math.ceil(LEASE_SHARE.idle * leaseMs)}`);
+  await waitAtMost(patienceMs);
+  // This statement changes nothing. LOCK TABLE would also lock the tables behind the view.
+  for (const view of VIEWS) await query(`alter view if exists $schema.${view} reset (check_option)`);
+  const workers = await query(
+    'select from $schema.sessions where ended_at is null and expires_at > clock_timestamp()',
   );
+  if (workers.length > 0) await waitAtMost(Math.min(patienceMs, limitOf('patientLock')));
 }
 
 /** Whether a statement has failed because of those limits. The driver has no code for a connection that has ended. */
@@ -49,9 +81,12 @@ export function listLockHolders(query: Query, schema: string): Promise<LockHolde
   );
 }
 
-/** Names the transactions that have held their locks throughout an attempt. Those of workers are much shorter. */
-export function describeBlockers(before: readonly LockHolder[], after: readonly LockHolder[]): string {
-  const blockers = after.filter(({ transaction }) => before.some((one) => one.transaction === transaction));
+/** Returns the transactions that have held their locks from one listing to another. Those of workers are much shorter. */
+export function findCommon(before: readonly LockHolder[], after: readonly LockHolder[]): LockHolder[] {
+  return after.filter(({ transaction }) => before.some((one) => one.transaction === transaction));
+}
+
+export function describeBlockers(blockers: readonly LockHolder[]): string {
   const texts = blockers.map(({ pid, user, application, tables }) => {
     const details = [user && `user ${user}`, application && `application ${application}`].filter(Boolean);
     const name = pid === null ? 'a prepared transaction' : `the session with pid ${pid}`;

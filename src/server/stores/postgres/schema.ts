@@ -25,6 +25,8 @@ const TEXTS = MIGRATION_TEXTS.map((sql) => sql.replaceAll('$settings', SETTINGS)
 export const MIGRATIONS: readonly string[] = TEXTS.slice(0, -1);
 /** The SQL that creates or replaces all functions and views. */
 export const FUNCTIONS: string = TEXTS.at(-1)!;
+/** The names of those views, which only applications read. */
+export const VIEWS: readonly string[] = FUNCTIONS.match(/(?<=^create or replace view )\w+/gm) ?? [];
 
 /**
  * The result size limit for SQL functions that return large rows. Such a function stops after this many bytes, so that

@@ -1,10 +1,13 @@
 import { readFileSync } from 'node:fs';
+import { setTimeout } from 'node:timers/promises';
 import { gunzipSync } from 'node:zlib';
 import pg from 'pg';
 import { describe, expect, it, onTestFinished } from 'vitest';
+import { monotonicMs } from '../../../../src/core/platform/clock.ts';
 import { createLogger } from '../../../../src/core/platform/log.ts';
 import { FORMAT, PREVIOUS_FORMAT } from '../../../../src/core/wire/format.ts';
 import { Database } from '../../../../src/server/stores/postgres/database.ts';
+import { beginLocking, Patience } from '../../../../src/server/stores/postgres/migration-locks.ts';
 import { hasPostgres, newSchema } from '../../../support/postgres.ts';
 import { goldenPath, listFormats, SCHEMA } from '../../formats/golden.ts';
 import { connected, PATIENT } from './workers.ts';
@@ -35,7 +38,7 @@ async function load(format: number | null) {
     await sql('select * from store'),
     await sql('select * from sessions'),
   ];
-  return { store, sql, prepare, readAll };
+  return { server, name, store, sql, prepare, readAll };
 }
 
 /** Returns a pool whose connection breaks, or finds the disk full, at one statement of a transaction. */
@@ -102,6 +105,62 @@ describe.skipIf(!hasPostgres)('a schema of an earlier release', () => {
       await prepare();
     },
   );
+
+  // Each attempt gave up after a twentieth of a lease, so it never outlasted queries that overlap.
+  it.each(['actors', 'permits'])('gets its turn among overlapping readers of %s', async (relation) => {
+    const { store, sql } = await load(25);
+    const readers = new pg.Pool({ connectionString: store });
+    let isReading = true;
+    const reading = [0, 1, 2].map(async (position) => {
+      await setTimeout(100 * position);
+      while (isReading)
+        await readers.query(`select pg_sleep(0.3), (select count(*) from ${SCHEMA}.${relation})`);
+    });
+    onTestFinished(async () => {
+      isReading = false;
+      await Promise.all(reading).finally(() => readers.end());
+    });
+    await setTimeout(300);
+    const database = connected(store, SCHEMA, 1000);
+    await expect.poll(() => database.prepare().catch(String), PATIENT).toHaveProperty('cluster');
+    expect(await sql('select version from store')).toEqual([{ version: PREVIOUS_FORMAT }]);
+  });
+
+  it('waits for readers as long as they have taken, but only briefly for a table that running workers use', async () => {
+    const { sql } = await load(PREVIOUS_FORMAT);
+    const measureWait = async (patienceMs: number) => {
+      await sql('begin');
+      await beginLocking((text) => sql(text.replaceAll('$schema', SCHEMA)), 60_000, patienceMs);
+      return sql('show lock_timeout').finally(() => sql('rollback'));
+    };
+    await sql('update sessions set expires_at = now()');
+    expect(await measureWait(20_000)).toEqual([{ lock_timeout: '20s' }]);
+    await sql("select join_cluster('s', 'p', 'w1', '', '', '[]', 600000, null, 0, 26, 26)");
+    expect(await measureWait(20_000)).toEqual([{ lock_timeout: '1s' }]);
+    expect(await measureWait(0)).toEqual([{ lock_timeout: '500ms' }]);
+
+    const backup = [{ transaction: '3/7', pid: 1, user: null, application: null, tables: 'sessions' }];
+    const patience = new Patience();
+    patience.add(backup, monotonicMs() - 5000);
+    expect(patience.take(backup)).toBe(0);
+    expect(patience.take([{ ...backup[0]!, transaction: '3/8' }])).toBeGreaterThanOrEqual(10_000);
+  });
+
+  // A new table belonged to the login that had migrated, so the running workers could not use it.
+  it('gives new tables and functions to the owner, with the grants of the other workers, whoever migrates', async () => {
+    const { server, name, sql } = await load(23);
+    const [member, grantee] = [`${name}_member`, `${name}_grantee`];
+    await server.sql(`create user ${member} in role app; create user ${grantee}`);
+    await sql(
+      `grant usage on schema ${SCHEMA} to ${grantee}; grant all on all tables in schema ${SCHEMA} to ${grantee}`,
+    );
+    await connected(server.urlOf(member, name), SCHEMA).prepare();
+    expect(
+      await sql(`select relowner::regrole::text as owner from pg_class where relnamespace = '${SCHEMA}'::regnamespace
+        union select proowner::regrole::text from pg_proc where pronamespace = '${SCHEMA}'::regnamespace`),
+    ).toEqual([{ owner: 'app' }]);
+    await connected(server.urlOf(grantee, name), SCHEMA).prepare();
+  });
 
   it('keeps a view that calls send without an input', async () => {
     const { sql, prepare } = await load(24);
