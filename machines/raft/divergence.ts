@@ -39,6 +39,22 @@ export function findDivergence(
   return misfit === undefined ? null : Math.min(misfit.index, follower.commitIndex);
 }
 
+/**
+ * Whether this is the start of a snapshot that would replace committed entries, and nothing shows that its leader has
+ * them. Ask it when `findDivergence` has found nothing, which it also does if the lineage begins too late to compare.
+ */
+export function lacksEvidence(follower: Follower, message: RaftMessage): boolean {
+  if (message.type !== 'snapshot.request' || message.after !== null || message.term < follower.term)
+    return false;
+  const { log, commitIndex } = follower;
+  const { checkpoint, lineage: [first] = [] } = message;
+  if (commitIndex === 0 || checkpoint.index <= commitIndex) return false;
+  if (first !== undefined && first[1] <= commitIndex) return false;
+  // Logs that share a term also share all entries before it.
+  const terms = first === undefined ? [checkpoint.term] : [first[0], checkpoint.term];
+  return !terms.some((term) => term === termAt(log, commitIndex) || findTermStart(follower, term) !== null);
+}
+
 function compareLineages(follower: Follower, lineage: readonly TermStart[]): number | null {
   const { log, commitIndex } = follower;
   for (const [term, index, id] of lineage) {

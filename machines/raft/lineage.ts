@@ -6,7 +6,8 @@ import type { Checkpoint, TermStart } from './types.ts';
 /**
  * The lineage of a log lists the first entry of each of its terms. That entry has the random incarnation of the term's
  * leader, so the lineage identifies every entry of those terms, even if a majority has forgotten a term and used its
- * number again. A checkpoint keeps the lineage of the entries that it replaces. `divergence.ts` compares lineages.
+ * number again. A checkpoint keeps the latest terms of the entries that it replaces, and its state keeps the earlier
+ * ones. `divergence.ts` compares lineages.
  *
  *     index    1  2  3  4  5  6
  *     term     1  1  1  3  3  4
@@ -16,7 +17,7 @@ import type { Checkpoint, TermStart } from './types.ts';
  */
 
 /** How many terms a checkpoint keeps. Every write to the disk repeats the latest checkpoint, so it must stay small. */
-const CHECKPOINT_TERMS = 16;
+export const CHECKPOINT_TERMS = 16;
 
 /** A log, and its latest durable checkpoint. The entries after that checkpoint are in memory. */
 export type History = { readonly log: RaftContext['log']; readonly checkpoint: Checkpoint | null };
@@ -36,6 +37,15 @@ export function listLineage({ log, checkpoint }: History, through = lastIndex(lo
 /** Returns the lineage that a checkpoint at `index` keeps. */
 export function lineageToKeep(history: History, index: number): readonly TermStart[] {
   return listLineage(history, index).slice(-CHECKPOINT_TERMS);
+}
+
+/** Extends a lineage backwards by an earlier one of the same log, unless that would leave a gap. */
+export function joinLineages(
+  earlier: readonly TermStart[],
+  later: readonly TermStart[],
+): readonly TermStart[] {
+  const overlap = earlier.findLastIndex(([term]) => term === later[0]?.[0]);
+  return overlap === -1 ? later : [...earlier.slice(0, overlap), ...later];
 }
 
 /** Returns the first entry of a term; null if the log has no such term, or its lineage does not reach back to it. */

@@ -56,3 +56,12 @@ export function createDivergenceError(index: number): StorageError {
       'move the directory away and start the node again, while the other members form a majority',
   );
 }
+
+/** Explains why a node stops whose committed entries, up to this index, are older than all terms that its leader knows. */
+export function describeMissingEvidence(index: number): string {
+  return (
+    `the leader no longer knows the terms up to index ${index}, so this node cannot tell whether its data differs from that of the majority; ` +
+    'move the directory away and start the node again, while the other members form a majority. Keep the directory if another node ' +
+    'may have been restored from an old copy, because it may then be the only one with some acknowledged writes'
+  );
+}

@@ -10,11 +10,15 @@ const count = v.custom<number>(isCount);
 /** The items with which Raft detects duplicate requests, for any state machine. */
 const ORIGIN_ITEM = shapeOf('origin/', v.tuple([count, count, v.array(count)]));
 
+/** The item of `AppliedLineage`. Nodes of format 26 accept it in a snapshot, because its name begins with `recovery`. */
+export const LINEAGE_ITEM = 'recovery-lineage';
+
 /** All other items of a Maelstrom node. */
 export const REGISTER_ITEMS: readonly ItemValidator[] = [
   ['key/', isKeyItem],
   ...shapesOfPages('page'),
   ['values/', (item) => isListOf(item, isStorable)],
+  shapeOf(LINEAGE_ITEM, v.tuple([count, v.array(v.tuple([count, count, count]))])),
   ['recovery', isIndexedValue],
   shapeOf('values-used/', v.array(count)),
   shapeOf('values-open', v.tuple([count, count])),

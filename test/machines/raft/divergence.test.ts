@@ -1,8 +1,14 @@
 import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
-import { findDivergence } from '../../../machines/raft/divergence.ts';
+import { findDivergence, lacksEvidence } from '../../../machines/raft/divergence.ts';
 import type { Entry, RaftMessage } from '../../../machines/raft/events.ts';
-import { entryId, type History, lineageToKeep, listLineage } from '../../../machines/raft/lineage.ts';
+import {
+  entryId,
+  type History,
+  joinLineages,
+  lineageToKeep,
+  listLineage,
+} from '../../../machines/raft/lineage.ts';
 import { compact, entryAt, logOf, termAt } from '../../../machines/raft/log.ts';
 import { membershipOf } from '../../../machines/raft/membership.ts';
 import { MORE } from '../../support/more.ts';
@@ -100,6 +106,50 @@ it('every message of a leader that lacks a committed entry is a contradiction, w
     },
   );
   await fc.assert(property, RUNS);
+});
+
+/** Returns what a follower does with the first chunk of a snapshot, whose leader has lost its `forgotten` first terms. */
+function receiveSnapshot(own: Entry[], leaders: Entry[], followerBase: number, forgotten: number) {
+  const leader = compactThrough(leaders, leaders.length);
+  const all = listLineage({ log: logOf(leaders), checkpoint: null });
+  const lineage = joinLineages(all.slice(forgotten), listLineage(leader));
+  const { term } = leaders.at(-1)!;
+  const chunk = { after: null, items: [], next: null, checkpoint: leader.checkpoint! };
+  const message = { type: 'snapshot.request', from: 'n1', term, round: 0, lineage, ...chunk } as const;
+  const follower = { ...compactThrough(own, followerBase % (own.length + 1)), term, commitIndex: own.length };
+  if (findDivergence(follower, message, () => null) !== null) return 'diverged';
+  return lacksEvidence(follower, message) ? 'unknown' : 'installs';
+}
+
+it('a snapshot never replaces a committed entry that it lacks, however many terms its leader has forgotten', async () => {
+  const property = fc.property(
+    terms(0),
+    terms(1),
+    terms(17, 30),
+    count(50),
+    count(20),
+    (shared, one, other, base, forgotten) => {
+      const prefix = extend([], shared, 7);
+      const outcome = receiveSnapshot(extend(prefix, one, 8), extend(prefix, other, 9), base, forgotten);
+      expect(forgotten === 0 ? ['diverged'] : ['diverged', 'unknown']).toContain(outcome);
+    },
+  );
+  await fc.assert(property, { numRuns: 300 * MORE });
+});
+
+it('a follower that is only behind installs a snapshot if the leader knows the term in which it stopped', async () => {
+  const property = fc.property(
+    terms(1),
+    terms(17, 30),
+    count(50),
+    count(20),
+    (shared, later, base, forgotten) => {
+      const own = extend([], shared, 7);
+      const outcome = receiveSnapshot(own, extend(own, later, 9), base, forgotten);
+      expect(outcome).toBe(forgotten < shared.length ? 'installs' : 'unknown');
+    },
+  );
+  await fc.assert(property, { numRuns: 300 * MORE });
 });
 
 it('a checkpoint keeps a bounded number of terms', () => {

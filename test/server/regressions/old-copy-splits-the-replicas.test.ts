@@ -3,11 +3,12 @@
  * then followed their leader, and served its own history beside theirs.
  *
  * Cause: a follower skipped the entries that it had committed, and took entries of the same index and term for equal.
- * A checkpoint also kept nothing that tells two leaders of one term apart.
+ * A checkpoint also kept nothing that tells two leaders of one term apart, and later only the latest 16 terms.
  */
 import { cpSync, renameSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
+import { CHECKPOINT_TERMS } from '../../../machines/raft/lineage.ts';
 import { lastIndex } from '../../../machines/raft/log.ts';
 import { adminCommand } from '../../../src/server/cli/admin.ts';
 import { runCommand } from '../../support/command.ts';
@@ -102,3 +103,43 @@ it.for(['in its log', 'in its checkpoint'])(
     await expectStop(cluster);
   },
 );
+
+/** Changes the leader between n2 and n3, until neither has the current term in its log or its checkpoint. */
+async function forgetCurrentTerm(cluster: EmbeddedCluster): Promise<void> {
+  const contextOf = (id: string) => cluster.node(id).replica.raft.snapshot.context;
+  const put = (value: unknown) =>
+    expect.poll(() => cluster.ask('n2', 'PUT', '/kv/new', value), PATIENCE).toMatchObject({ status: 200 });
+  await put(0);
+  for (let change = 0; change <= CHECKPOINT_TERMS; change += 1) {
+    const to = contextOf('n2').leader === 'n2' ? 'n3' : 'n2';
+    await expect
+      .poll(() => cluster.ask('n2', 'POST', '/leader', { to }), PATIENCE)
+      .toMatchObject({ status: 200 });
+    await put(change);
+  }
+  const { commitIndex } = contextOf('n2');
+  while (['n2', 'n3'].some((id) => contextOf(id).log.base.index < commitIndex)) {
+    await put('x'.repeat(900_000));
+    for (const id of ['n2', 'n3']) cluster.node(id).replica.requestCheckpoint();
+  }
+  await Promise.all(['n2', 'n3'].map((id) => cluster.stop(id)));
+  await Promise.all(['n2', 'n3'].map((id) => cluster.run(id)));
+}
+
+it('a follower stops although its leader has compacted more terms than a checkpoint lists', async () => {
+  const { cluster } = await split(false);
+  await forgetCurrentTerm(cluster);
+  await expectStop(cluster);
+});
+
+it('a follower that has only missed as many terms catches up, and knows them from then on', async () => {
+  const cluster = await EmbeddedCluster.start(['n1', 'n2', 'n3']);
+  await expect.poll(() => cluster.ask('n1', 'PUT', '/kv/old', 1), PATIENCE).toMatchObject({ status: 200 });
+  await cluster.stop('n1');
+  await forgetCurrentTerm(cluster);
+  await cluster.run('n1');
+  await cluster.ready('n1');
+  const termsOf = (id: string) => cluster.node(id).replica.state.lineage.terms;
+  await expect.poll(() => String(termsOf('n1')) === String(termsOf('n2')), PATIENCE).toBe(true);
+  expect(termsOf('n1')[0]![1]).toBe(1);
+});

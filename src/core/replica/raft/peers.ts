@@ -1,7 +1,7 @@
 import { Subject } from 'rxjs';
 import type { EventOf } from '../../../../machines/chart.ts';
 import type { RaftContext } from '../../../../machines/raft/context.ts';
-import { findDivergence } from '../../../../machines/raft/divergence.ts';
+import { findDivergence, lacksEvidence } from '../../../../machines/raft/divergence.ts';
 import type {
   Entry,
   ForwardRequest,
@@ -9,7 +9,7 @@ import type {
   PeerMessage,
   RaftEffect,
 } from '../../../../machines/raft/events.ts';
-import { entryId, findTermStart, listLineage } from '../../../../machines/raft/lineage.ts';
+import { entryId, findTermStart, joinLineages, listLineage } from '../../../../machines/raft/lineage.ts';
 import { entryAt, isEvicted, lastIndex, lastTerm, termAt } from '../../../../machines/raft/log.ts';
 import { findProtocolViolation } from '../../../../machines/raft/message-validation.ts';
 import { markForwarded } from '../../../../machines/raft/reads.ts';
@@ -42,6 +42,8 @@ type PeersDependencies = {
   isStopped(): boolean;
   /** Called instead of Raft for a leader's message that contradicts this node's log at `index`. */
   onDivergence(index: number): void;
+  /** Called instead of Raft for a snapshot that may lack this node's committed entries, which end at `index`. */
+  onMissingEvidence(index: number): void;
 };
 
 type PeersEvent =
@@ -100,6 +102,7 @@ export class Peers {
     const follower = { term, log, checkpoint: snapshots.checkpoint, commitIndex };
     const divergence = findDivergence(follower, message, this.#readEntry);
     if (divergence !== null) return this.#deps.onDivergence(divergence);
+    if (lacksEvidence(follower, message)) return this.#deps.onMissingEvidence(commitIndex);
     emit(this.outlet, { type: 'message.received', message });
     if (message.type !== 'append.request') return;
     const wasGateClosed = this.#deps.readGate.obstacle !== null;
@@ -173,16 +176,19 @@ export class Peers {
 
   #sendSnapshotChunk(effect: Extract<RaftEffect, { type: 'snapshot.send' }>): void {
     const { type: _, to, ...request } = effect;
-    const lineage = this.#describeLog(request.term, false);
-    if (lineage === null) return;
-    const { maxMessageBytes } = this.#deps.raftContext().settings;
+    const { state } = this.#deps;
+    const { settings, snapshots } = this.#deps.raftContext();
+    const latestTerms = this.#describeLog(request.term, false);
+    // A leader that is still loading its checkpoint does not know the earlier terms yet. Raft repeats the chunk.
+    if (latestTerms === null || state.appliedIndex < (snapshots.checkpoint?.index ?? 0)) return;
     const chunk = this.#deps.appliedState.readNextChunk(
       to,
       request.checkpoint,
       request.after,
-      maxMessageBytes,
+      settings.maxMessageBytes,
     );
     if (chunk === null) return emit(this.outlet, { type: 'snapshot.unavailable', to });
+    const lineage = chunk.after === null ? joinLineages(state.lineage.terms, latestTerms) : latestTerms;
     const [, termStart] = lineage.at(-1)!;
     this.#send(to, { type: 'snapshot.request', ...request, ...chunk, lineage, termStart });
   }

@@ -10,7 +10,7 @@ import { mayDiscardState } from '../../../../machines/raft/snapshot-receiver.ts'
 import type { Result } from '../../../../machines/requests/events.ts';
 import { createInbox, emit } from '../../runtime/chart-actor.ts';
 import type { DiskFailure, Ports } from '../../runtime/ports.ts';
-import { createDivergenceError } from '../../storage/storage-error.ts';
+import { createDivergenceError, describeMissingEvidence } from '../../storage/storage-error.ts';
 import { runToEnd } from '../../util/sliced.ts';
 import {
   describeReplay,
@@ -140,6 +140,7 @@ export class RaftReplica<Machine extends StateMachine = StateMachine> {
       isTermDurable: () => this.#raftCore.isTermDurable,
       isStopped: () => this.#isStopped,
       onDivergence: (index) => this.haltAsDiverged(index),
+      onMissingEvidence: (index) => this.halt(describeMissingEvidence(index)),
     });
     this.calls = this.#peers.calls;
     connectRaft({

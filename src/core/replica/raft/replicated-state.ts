@@ -10,6 +10,7 @@ import type { Membership } from '../../../../machines/raft/types.ts';
 import type { Result } from '../../../../machines/requests/events.ts';
 import type { SnapshotReader, StateChange } from '../../runtime/ports.ts';
 import { runToEnd, type Sliced } from '../../util/sliced.ts';
+import { AppliedLineage } from './applied-lineage.ts';
 import { Origins } from './origins.ts';
 import { ReadBudget, TOO_MANY_READS } from './read-budget.ts';
 import type { StateItems } from './state-items.ts';
@@ -20,12 +21,13 @@ const ORIGIN_PREFIX = 'origin/';
 
 /**
  * The state that results from applying the Raft log. It consists of the application's state machine, and of the data
- * that Raft keeps for every state machine: the applied index, the membership, and the record of applied requests with
- * which it skips duplicates.
+ * that Raft keeps for every state machine: the applied index, the membership, the lineage, and the record of applied
+ * requests with which it skips duplicates.
  */
 export class ReplicatedState<Machine extends StateMachine = StateMachine> {
   readonly stateMachine: Machine;
   readonly items: StateItems;
+  readonly lineage = new AppliedLineage();
   #origins = new Origins();
   /** The term of the last applied entry; 0 until this process has applied an entry. */
   appliedTerm = 0;
@@ -71,12 +73,14 @@ export class ReplicatedState<Machine extends StateMachine = StateMachine> {
    * Applies the next committed entry. While it pauses, readers see the state before the entry.
    * @returns the result of its request; null if it has none, or repeats a request that was applied earlier
    */
-  *applyEntry(index: number, { op, origin, number, term }: Entry): Sliced<Result | null> {
+  *applyEntry(index: number, entry: Entry): Sliced<Result | null> {
+    const { op, origin, number, term } = entry;
     invariant(index === this.#appliedIndex + 1, 'entries are applied in order, each once', () => ({
       index,
       appliedIndex: this.#appliedIndex,
     }));
     this.appliedTerm = term;
+    this.lineage.add(index, entry);
     if (isMembershipOperation(op)) {
       yield* this.stateMachine.apply(null, index, term);
       // Membership changes are never retried, so they need no check for duplicates.
@@ -132,6 +136,7 @@ export class ReplicatedState<Machine extends StateMachine = StateMachine> {
    */
   takeChanges(): readonly StateChange[] {
     for (const [node, value] of this.#origins.takeChanges()) this.items.set(ORIGIN_PREFIX + node, value);
+    this.lineage.flush(this.items, this.#appliedIndex);
     this.stateMachine.flush?.();
     return this.items.takeChanges();
   }
@@ -159,6 +164,7 @@ export class ReplicatedState<Machine extends StateMachine = StateMachine> {
     this.#membership = membership;
     for (const [name, value] of this.items.scan(ORIGIN_PREFIX))
       this.#origins.restore(name.slice(ORIGIN_PREFIX.length), value);
+    this.lineage.restore(this.items, reader.checkpoint);
     switchToCheckpoint?.();
   }
 }

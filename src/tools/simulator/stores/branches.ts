@@ -1,6 +1,6 @@
 import { invariant } from '../../../../machines/assert.ts';
 import type { RaftContext } from '../../../../machines/raft/context.ts';
-import type { RaftEvent, SnapshotRequest } from '../../../../machines/raft/events.ts';
+import type { RaftEvent } from '../../../../machines/raft/events.ts';
 import { type LogBase, lastIndex, termAt } from '../../../../machines/raft/log.ts';
 
 /**
@@ -12,8 +12,6 @@ export class Branches {
   readonly #roots = new Map<number, LogBase>();
   /** The terms that had several leaders. An index and such a term do not identify an entry. */
   readonly #reused = new Set<number>();
-  /** A snapshot has replaced committed entries that it lacks, and no node had the terms that show it. */
-  hasHiddenLoss = false;
   checks = 0;
 
   /** Records a node that has just won an election, and has appended its first entry. */
@@ -23,7 +21,7 @@ export class Branches {
     this.#roots.set(term, { index, term: termAt(log, index) });
   }
 
-  /** @throws InvariantViolation if this step gives up a committed entry, or follows a leader that visibly lacks one */
+  /** @throws InvariantViolation if this step gives up a committed entry, or follows a leader that lacks one */
   check(before: RaftContext, event: RaftEvent, after: RaftContext): void {
     const { log, commitIndex, settings } = before;
     if (after.log === log && after.commitIndex === commitIndex) return;
@@ -33,23 +31,18 @@ export class Branches {
     const isInstalled = event.type === 'snapshot.request' && after.log !== log;
     const describe = () =>
       `${settings.id} has committed entry #${own.index} of term ${own.term}, which ${event.from} lacks as the leader of term ${event.term}`;
+    const leadersTerm = this.#findTerm(event.term, commitIndex) ?? own.term;
     invariant(
-      isInstalled ? !this.#showsLoss(event, own) : termAt(after.log, commitIndex) === own.term,
+      isInstalled
+        ? event.checkpoint.term >= own.term && leadersTerm === own.term
+        : termAt(after.log, commitIndex) === own.term,
       'a node never gives up a committed entry',
       describe,
     );
-    const leadersTerm = this.#findTerm(event.term, commitIndex);
-    if (leadersTerm === null || leadersTerm === own.term) return;
-    invariant(isInstalled, 'a node never continues its committed log with that of another history', describe);
-    this.hasHiddenLoss = true;
-  }
-
-  /** Whether the sender of a snapshot still knows a term that rules out this entry. */
-  #showsLoss({ checkpoint, term, lineage = [] }: SnapshotRequest, entry: LogBase): boolean {
-    const isKnown = lineage.some(([, index]) => index <= entry.index);
-    return (
-      checkpoint.term < entry.term ||
-      (isKnown && (this.#findTerm(term, entry.index) ?? entry.term) !== entry.term)
+    invariant(
+      leadersTerm === own.term,
+      'a node never continues its committed log with that of another history',
+      describe,
     );
   }
 

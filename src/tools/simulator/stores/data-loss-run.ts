@@ -7,7 +7,7 @@ import type { TraceSink } from '../../../core/trace/format.ts';
 import { counted } from '../../../core/util/format.ts';
 import { inWords } from '../../../core/util/usage.ts';
 import { UNCHECKED } from '../../workloads/model-workload.ts';
-import { held, limited, waived } from '../../workloads/verdict.ts';
+import { held, waived } from '../../workloads/verdict.ts';
 import type { Figure, HistoryVerdict } from '../../workloads/workload.ts';
 import type { ClusterWatcher } from '../cluster.ts';
 import type { SimulatedHost } from '../host.ts';
@@ -34,7 +34,7 @@ type DataLossStats = {
  *
  * - All nodes that serve agree.
  * - No cluster starts a second time while a member has its data.
- * - No node gives up a committed entry if it can know that its leader lacks that entry.
+ * - No node gives up a committed entry if it knows that the entry is committed.
  */
 export class DataLossRun extends SimulatedRun<DataLossStats> implements ClusterWatcher {
   readonly #branches = new Branches();
@@ -122,10 +122,6 @@ export class DataLossRun extends SimulatedRun<DataLossStats> implements ClusterW
     ];
     if (this.#contradictions > 0)
       judgements.push(waived('availability', "a node stopped because its log contradicted its leader's"));
-    if (this.#branches.hasHiddenLoss)
-      judgements.push(
-        limited('committed entries', 'excuse', 'a snapshot replaced committed entries unnoticed'),
-      );
     return { verdict, judgements };
   }
 
