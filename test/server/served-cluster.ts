@@ -89,8 +89,8 @@ export class ServedCluster {
 
   /** Starts a node, also again. */
   run(id: string, ...options: readonly string[]): void {
-    const arrival =
-      options.includes('--join') || options.includes('--cluster') ? [] : ['--cluster', this.#members];
+    const hasAddress = ['--join', '--cluster', '--listen'].some((option) => options.includes(option));
+    const arrival = hasAddress ? [] : ['--cluster', this.#members];
     const common = ['--id', id, '--http', this.#address(id)];
     const place = options.includes('--store') ? [] : [...arrival, '--data-dir', join(this.directory, id)];
     const program = [

@@ -77,6 +77,17 @@ export function hashMembers(members: readonly string[]): string {
   return hash(0, JSON.stringify(members.toSorted())).toString(16).padStart(8, '0');
 }
 
+/** `findInitialMembers` tries every subset of the names, so it takes at most this many. */
+const MAX_CANDIDATES = 12;
+
+/** Returns the sorted names from which this cluster id was made; null unless all of them are among `names`. */
+export function findInitialMembers(id: string, names: readonly string[]): readonly string[] | null {
+  const subsets: string[][] = [[]];
+  for (const name of names.slice(0, MAX_CANDIDATES))
+    subsets.push(...subsets.map((subset) => [...subset, name]));
+  return subsets.find((subset) => hashMembers(subset) === id.split('.')[0])?.toSorted() ?? null;
+}
+
 /** Returns the cluster id with `randomNumber`, a positive integer, appended as a suffix. */
 export function withRandomPart(id: string, randomNumber: number): string {
   return `${id}.${randomNumber.toString(36)}`;

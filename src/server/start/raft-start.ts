@@ -30,9 +30,9 @@ import { logNotice, openInterface, type SharedByPorts, type Started, type UserCo
 import {
   guardBootstrap,
   hasInitialMembers,
-  isExpected,
   isReceivingSnapshot,
   LISTENING_MS,
+  listenForMembers,
 } from './second-cluster.ts';
 
 /**
@@ -53,9 +53,13 @@ export async function startRaft(
   const isNew = storage.identity === null;
   const invitation =
     joinUrl === null || !isNew ? null : await fetchInvitation(joinUrl, readJoinAccess(options), formatOption);
-  const joins = joinUrl !== null || (isNew && (await isExpected(options, log)));
-  const voters =
-    storage.identity?.cluster ?? (joins ? initialMembersWith(id, invitation) : listMemberNames(members, id));
+  const joined =
+    joinUrl !== null
+      ? initialMembersWith(id, invitation)
+      : isNew
+        ? await listenForMembers(options, log)
+        : null;
+  const voters = storage.identity?.cluster ?? joined ?? listMemberNames(members, id);
   if (options.isManualInit && isNew && voters.length === 1) {
     throw new UsageError(
       `${options.dataDir} is empty, no member has connected, and ${formatOption('manualInit')} prevents bootstrapping a new cluster`,
@@ -91,7 +95,7 @@ export async function startRaft(
     id,
     voters,
     joins: voters.length === 0,
-    isManualInit: options.isManualInit || joinUrl !== null,
+    isManualInit: options.isManualInit || joined !== null,
     listeningMs: LISTENING_MS,
     storage: disk,
     space: storage.space,
@@ -107,7 +111,7 @@ export async function startRaft(
   const stopping = new AbortController();
   closers.add(() => stopping.abort());
   node = running;
-  if (joinUrl === null && !hasData(running)) explainWaiting(options, voters, log);
+  if (joinUrl === null && !hasData(running)) explainWaiting(options, joined === null ? voters : [], log);
   logEvents(running, log);
   const others = Object.keys(members).filter((name) => name !== id);
   // The other nodes would bootstrap a cluster of their own, and both clusters would acknowledge writes.

@@ -1,7 +1,7 @@
 import { filter, map, merge, type Observable, take } from 'rxjs';
 import { afterThisTurn, sleepActive } from '../../core/platform/clock.ts';
 import type { Logger } from '../../core/platform/log.ts';
-import { hashMembers } from '../../core/replica/cluster-identity.ts';
+import { findInitialMembers, hashMembers } from '../../core/replica/cluster-identity.ts';
 import { UsageError } from '../../core/util/usage.ts';
 import type { Notice } from '../../core/wire/notice.ts';
 import type { MemberOptions, RaftOptions } from '../options/serve-options.ts';
@@ -19,7 +19,7 @@ export const LISTENING_MS = 1000;
 
 /** A conflict store may have grown out of a single node, whose options then do not name its peers. */
 export async function refuseSecondCluster(options: MemberOptions, log: Logger): Promise<void> {
-  if (!(await isExpected(options, log))) return;
+  if ((await listenForMembers(options, log)) === null) return;
   throw new UsageError(
     `${options.dataDir} is empty, and other nodes expect ${options.id} as a member of their cluster`,
     `name all members in ${options.formatOption('cluster')}`,
@@ -27,18 +27,28 @@ export async function refuseSecondCluster(options: MemberOptions, log: Logger): 
 }
 
 /**
- * Reports whether members of an existing cluster try to connect to this node, which is about to bootstrap a single-node
+ * Waits for members of an existing cluster to connect to this node, which is about to bootstrap a single-node
  * cluster. If they do, this node is a member that has lost its data directory. It must rejoin instead of bootstrapping,
  * or it would acknowledge writes that the other members never receive.
+ * @returns null if none connects. Otherwise the cluster's initial members, which its log does not name, if this node
+ *   was one of several; or else an empty list
  */
-export async function isExpected(options: MemberOptions, log: Logger): Promise<boolean> {
+export async function listenForMembers(
+  options: MemberOptions,
+  log: Logger,
+): Promise<readonly string[] | null> {
   const { id, members, clusterName, listen } = options;
   const hasNewAddress = listen.endsWith(':0');
-  if (listMemberNames(members, id).length > 1 || hasNewAddress) return false;
+  if (listMemberNames(members, id).length > 1 || hasNewAddress) return null;
+  let initialMembers: readonly string[] = [];
   const transport = await openTransport(options, members, {
     id,
     cluster: clusterName,
     getClusterId: () => undefined,
+    onAnnouncement({ clusterId = '', addresses }) {
+      const found = findInitialMembers(clusterId, Object.keys(addresses)) ?? [];
+      if (found.length > 1 && found.includes(id)) initialMembers = found;
+    },
     onMessages() {},
     onWarning: log.warn,
   });
@@ -46,7 +56,7 @@ export async function isExpected(options: MemberOptions, log: Logger): Promise<b
   // Members connect even when they have nothing to send, so waiting is enough to detect them.
   const isCalled = transport.peers().some(({ silentMs }) => silentMs !== null);
   await transport.close();
-  return isCalled;
+  return isCalled ? initialMembers : null;
 }
 
 /** True until the first membership change. `actorum admin recover` counts as a membership change. */

@@ -15,6 +15,8 @@ export type ExchangeOptions = {
   readonly getClusterId?: () => string | undefined;
   /** Called each time this node refuses a node of another cluster that has mistaken it for a member. */
   readonly onStranger?: (from: string, clusterId: string) => void;
+  /** Called with all that a peer announces, including the addresses that this node does not take from it. */
+  readonly onAnnouncement?: (announcement: Announcement) => void;
 };
 
 type AddressExchangeDependencies = ExchangeOptions & {
@@ -62,6 +64,7 @@ export class AddressExchange {
   accept(announcement: PeerAnnouncement): string | null {
     const fault = this.check(announcement);
     if (fault !== null) return fault;
+    this.#deps.onAnnouncement?.(announcement);
     const { from, clusterId, addresses } = announcement;
     const isTrusted = (name: string) => {
       if (name === from) return true;

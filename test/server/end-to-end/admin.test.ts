@@ -1,3 +1,5 @@
+import { rmSync } from 'node:fs';
+import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { adminCommand } from '../../../src/server/cli/admin.ts';
 import { runCommand } from '../../support/command.ts';
@@ -27,6 +29,17 @@ describe('a cluster of real processes', () => {
     expect(stdout).toMatch(/voter, leads/);
   });
 
+  // The log does not name the initial members, so such a node voted, but took itself for no member.
+  it('takes back a member that has lost its directory, and is started without --cluster', async () => {
+    await cluster.stop('n3', 'SIGKILL');
+    rmSync(join(cluster.directory, 'n3'), { recursive: true });
+    cluster.run('n3', '--listen', cluster.peerAddress('n3'), '--election-timeout-ms', '4000');
+    const readReadiness = () => fetch(`${cluster.url('n3')}/ready`).then(({ status }) => status, String);
+    await expect.poll(readReadiness).toBe(200);
+    const { stdout } = await admin('members', '--local', '--via', cluster.url('n3'));
+    expect(stdout).toMatch(/^n1 +voter.*\nn2 +voter.*\nn3 +voter/);
+  });
+
   it('transfers its leadership, removes the new leader, and continues to serve', async () => {
     expect((await ask('transfer', 'n3')).stdout).toMatch(/n3 +voter, leads/);
     expect(await membersAfter('remove', 'n3')).toMatchObject({ voters: ['n1', 'n2'] });
@@ -44,6 +57,22 @@ describe('a cluster of real processes', () => {
   it('adds a learner, and lets it replace a voter', async () => {
     expect(await membersAfter('add', 'n3', '--learner')).toMatchObject({ learners: ['n3'] });
     expect(await membersAfter('replace', 'n2', 'n3')).toMatchObject({ voters: ['n1', 'n3'], learners: [] });
+  });
+
+  // The command said that the cluster already exists, and exited with 0.
+  it('is not bootstrapped again beside a removed node, which init names', async () => {
+    for (const id of ['n1', 'n3']) await cluster.stop(id, 'SIGKILL');
+    for (const id of ['n1', 'n3']) {
+      rmSync(join(cluster.directory, id), { recursive: true });
+      cluster.run(id, '--cluster', cluster.formatMembers(['n1', 'n3']), '--manual-init');
+    }
+    const readStatus = () => fetch(`${cluster.url('n1')}/status`).then((answer) => answer.text(), String);
+    await expect.poll(readStatus).toContain('contacted by n2');
+    expect(await ask('init')).toMatchObject({
+      status: 1,
+      stdout: '',
+      stderr: expect.stringContaining('stop n2'),
+    });
   });
 });
 

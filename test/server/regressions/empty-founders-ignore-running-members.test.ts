@@ -49,7 +49,10 @@ it('admin init starts none either', async () => {
   await restartEmpty(FOUNDERS, '--manual-init');
   const readWarning = async () => (await cluster.ask('n1', 'GET', '/status')).body.warnings[0];
   await expect.poll(readWarning, PATIENCE).toContain('contacted by n4');
-  expect((await cluster.ask('n1', 'POST', '/init', {})).body).toEqual({ bootstrapped: false });
+  expect(await cluster.ask('n1', 'POST', '/init', {})).toMatchObject({
+    status: 409,
+    body: { text: await readWarning() },
+  });
 });
 
 it('one empty initial member copies the data, and is not warned', async () => {

@@ -1,10 +1,11 @@
+import { ERROR } from '../../../../machines/error-codes.ts';
 import type { NodeMessage } from '../../../../machines/maelstrom/events.ts';
 import { lastIndex } from '../../../../machines/raft/log.ts';
 import { monotonicMs, pollUntil } from '../../../core/platform/clock.ts';
 import type { RaftReplica } from '../../../core/replica/raft/index.ts';
 import type { Notice } from '../../../core/wire/notice.ts';
 import type { PeerTransport } from '../../transport/peer-transport.ts';
-import { unavailable } from '../../util/http-error.ts';
+import { operationFailed, unavailable } from '../../util/http-error.ts';
 import { describeSurvivors } from './advice.ts';
 import type { HealthMonitor } from './health.ts';
 
@@ -77,18 +78,17 @@ export class Bootstrap {
   /**
    * Bootstraps the cluster if all its initial members respond and none of them has a log.
    * @returns false if the cluster already exists
-   * @throws HttpError 503 if an initial member does not respond, or no leader is elected
+   * @throws HttpError 503 if an initial member does not respond, or no leader is elected; 409 if a node of an
+   *   earlier cluster has connected
    */
   async init(): Promise<boolean> {
     const { peers, membership } = this.#replica.raft.snapshot.context;
     const exists = () =>
-      this.#hasLog ||
-      this.obstacle !== null ||
-      membership.voters.length === 0 ||
-      peers.some((peer) => this.#health.hasLog(peer));
+      this.#hasLog || membership.voters.length === 0 || peers.some((peer) => this.#health.hasLog(peer));
     const silent = () => peers.filter((peer) => this.#health.hasLog(peer) === null);
-    await pollUntil(() => exists() || silent().length === 0, INIT_MS);
+    await pollUntil(() => exists() || this.obstacle !== null || silent().length === 0, INIT_MS);
     if (exists()) return false;
+    if (this.obstacle !== null) throw operationFailed({ code: ERROR.abort, text: this.obstacle });
     if (silent().length > 0)
       throw unavailable(
         `a new cluster needs all its initial members, but there is no response from ${silent().join(', ')}`,
