@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { finished } from 'node:stream/promises';
 import { setTimeout } from 'node:timers/promises';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
-import { assign, fromPromise, setup } from 'xstate';
+import { assign, createMachine, emit, fromPromise, setup } from 'xstate';
 import { connect } from '../../src/client/index.ts';
 import type { Engine } from '../../src/core/storage/engine.ts';
 import { DiskSpace } from '../../src/core/storage/files/disk-space.ts';
@@ -272,6 +272,49 @@ it('a backup goes on when its node receives a snapshot, and has space for both s
   await expect.poll(() => node.replica.state.appliedIndex, PATIENCE).toBeGreaterThanOrEqual(index);
   items.close();
   expect(onAbort).not.toHaveBeenCalled();
+});
+
+const biller = createMachine({
+  id: 'biller',
+  meta: { history: 1 },
+  on: { PAID: { actions: emit({ type: 'receipt', text: 'x'.repeat(50_000) }) } },
+});
+
+// The stored responses of deleted actors stayed until their keys expired, while each refusal advised deleting data.
+it('a disk that idempotency records have filled says so, and is freed by deleting their actors', async ({
+  skip,
+}) => {
+  const cluster = await EmbeddedCluster.plan(['n1'], [biller]);
+  mountSmallDisk(cluster, 'n1') ?? skip('this user may not mount a file system');
+  await cluster.run('n1');
+  await cluster.ready('n1');
+  const pay = (number: number) =>
+    cluster.ask(
+      'n1',
+      'POST',
+      `/actors/biller/${number % 8}`,
+      { type: 'PAID' },
+      { 'idempotency-key': `k${number}` },
+    );
+  const first = await pay(0);
+  let count = 0;
+  const fillAndRead = async () => {
+    let answer = await pay(++count);
+    while (answer.status === 200) answer = await pay(++count);
+    return answer.body.text;
+  };
+  await expect
+    .poll(fillAndRead, PATIENCE)
+    .toMatch(/almost full.*Idempotency records hold \d+.*idempotencyRetention/);
+  for (let id = 0; id < 8; id += 1)
+    await expect
+      .poll(() => cluster.ask('n1', 'DELETE', `/actors/biller/${id}`), PATIENCE)
+      .toMatchObject({ status: 200 });
+  for (let key = 0; key < 20; key += 1)
+    await expect
+      .poll(() => ask(cluster.url('n1'), 'PUT', `/kv/${key}`, VALUE), PATIENCE)
+      .toMatchObject({ status: 200 });
+  expect((await pay(0)).body).toMatchObject({ index: first.body.index, emitted: [] });
 });
 
 it('a compaction removes a deleted value from the state, although its neighbours remain', async () => {

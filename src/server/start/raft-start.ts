@@ -99,6 +99,7 @@ export async function startRaft(
     listeningMs: LISTENING_MS,
     storage: disk,
     space: storage.space,
+    format: storage.format,
     transport,
     clusterName,
     types: code.types,

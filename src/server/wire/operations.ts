@@ -137,6 +137,24 @@ export type ActorView = {
  */
 export type ExpireKeysOperation = { readonly type: 'expire_keys'; readonly minute: number };
 
+/**
+ * Frees what the idempotency records of these clients no longer need, if the disks have `bytes` for that. `finishes` is
+ * the prefix of an actor type whose outdated keys are all removed. Since format 27.
+ */
+export type TrimKeysOperation = {
+  readonly type: 'trim_keys';
+  readonly clients: readonly string[];
+  readonly bytes: number;
+  readonly finishes?: string;
+};
+
+/** Limits the remaining life of the idempotency keys of the actor type with this prefix. Since format 27. */
+export type RetainKeysOperation = {
+  readonly type: 'retain_keys';
+  readonly prefix: string;
+  readonly minutes: number;
+};
+
 /** The types of a scrub and of its outcome, as logs and messages encode them. */
 export const SCRUB = 'audit';
 export const SCRUB_OK = 'audit_ok';
@@ -161,7 +179,12 @@ export type RestoreOperation = {
 
 /** The operations that go through the log. */
 export type LoggedOperation =
-  Exclude<KeyOperation, UnloggedOperation> | ExpireKeysOperation | ScrubOperation | RestoreOperation;
+  | Exclude<KeyOperation, UnloggedOperation>
+  | ExpireKeysOperation
+  | TrimKeysOperation
+  | RetainKeysOperation
+  | ScrubOperation
+  | RestoreOperation;
 
 /** Reads and renewals in memory, which do not go through the log. */
 export type UnloggedOperation = ReadOperation | ReadLeaseOperation | KeepAliveOperation | ReadActorOperation;

@@ -29,6 +29,12 @@ import { isEncodedRow, isOutboxMessage, isRestoreOperation, SERVED_ITEMS } from 
 export const servedOperations = indexOperations({
   ...KEY_OPERATIONS,
   expire_keys: { kind: 'command', isValid: ({ minute }) => isOptionalCount(minute) },
+  trim_keys: {
+    kind: 'command',
+    isValid: ({ clients, bytes, finishes }) =>
+      isListOf(clients, isText) && isCount(bytes) && isText(finishes ?? ''),
+  },
+  retain_keys: { kind: 'command', isValid: ({ prefix, minutes }) => isText(prefix) && isCount(minutes) },
   [SCRUB]: { kind: 'command', isValid: () => true },
   restore: { kind: 'command', isValid: isRestoreOperation },
   read_actor: { kind: 'query', isValid: isActor },

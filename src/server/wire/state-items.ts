@@ -73,6 +73,7 @@ const SCHEMAS: readonly (readonly [prefix: string, schema: v.GenericSchema])[] =
   ],
   ['once/', v.tuple([count, count, results, count])],
   ['expiry/', v.tuple([count, v.array(v.string())])],
+  ['retention/', v.tuple([count, v.tuple([count, v.nullable(count)])])],
   ['actors/', v.tuple([count, actor])],
   ['bases/', v.tuple([count, v.string()])],
   ['details/', v.tuple([count, v.string()])],

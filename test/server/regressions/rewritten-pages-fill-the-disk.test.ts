@@ -49,6 +49,7 @@ it('short writes wait while the pages that they change could fill the disk', () 
   const snapshots = { checkpointing: null as object | null, appliedBytes: 0 };
   const countAdmitted = () => {
     const gate = new GrowthGate({
+      explainUse: () => '',
       keys,
       timers: { set: () => {} } as unknown as Timers,
       nowMs: () => 0,

@@ -32,6 +32,7 @@ import { type Database, DatabaseFailure, type Query } from './database.ts';
 import { DatabaseClock } from './database-clock.ts';
 import { PARTITIONS, partitionOf } from './rows.ts';
 import { Session, splitClaims } from './session.ts';
+import { shortenRetentions } from './shorten-retentions.ts';
 import { PostgresStore, type StoreDependencies } from './store.ts';
 import { startSweeping } from './sweeper.ts';
 
@@ -462,6 +463,7 @@ export class Worker {
     this.#ownership = this.#own(own, joined.index, sentMs);
     this.#reader = this.#ownership.session;
     startSweeping(this.#ownership.session, this.#ownership.store.ackedBelow);
+    shortenRetentions(this.#ownership.session, this.#options.types);
     this.#tell({ type: 'joined' });
   }
 

@@ -45,6 +45,8 @@ const GROWTH_RULES: ReadonlyMap<string, unknown> = new Map(
     compact: false,
     purge: false,
     expire_keys: false,
+    trim_keys: false,
+    retain_keys: false,
     [SCRUB]: false,
   } satisfies { readonly [Op in LoggedOperation as Op['type']]: boolean | ((op: Op) => boolean) }),
 );
@@ -73,6 +75,8 @@ type GrowthGateDependencies = {
   /** Whether no majority has space, even with the members that lag or do not respond. */
   isClusterFull(): boolean;
   snapshots(): Snapshots;
+  /** Returns what a refusal adds about the data that fills this disk; may be empty. */
+  explainUse(disk: DiskUse): string;
 };
 
 /**
@@ -141,7 +145,8 @@ export class GrowthGate {
     const limiting = this.#deps.findLimitingDisk();
     if (limiting === null) return 'run';
     const { id, disk } = limiting;
-    if (disk.isFull && this.#deps.isClusterFull()) return refuse(describeFullDisk(id, disk), 'diskFull');
+    if (disk.isFull && this.#deps.isClusterFull())
+      return refuse(describeFullDisk(id, disk) + this.#deps.explainUse(disk), 'diskFull');
     if (this.#deps.nowMs() - sinceMs >= MAX_WAIT_MS) return refuse(describeTimeout(limiting));
     return disk.isFull || this.#mustWait(bytes + pageBytes, disk.headroomBytes) ? 'wait' : 'run';
   }

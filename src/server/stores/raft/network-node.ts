@@ -22,6 +22,7 @@ import { emit, listen } from '../../../core/runtime/chart-actor.ts';
 import { FAILURE_DETECTOR_TIMERS, type Ports, type Timers } from '../../../core/runtime/ports.ts';
 import type { DiskUse } from '../../../core/storage/files/disk-space.ts';
 import type { Tracer } from '../../../core/trace/tracer.ts';
+import type { ClusterFormat } from '../../../core/wire/format.ts';
 import type { Notice } from '../../../core/wire/notice.ts';
 import type { StoreResponse } from '../../actors/actor-service.ts';
 import type { Executor } from '../../actors/executor/executor.ts';
@@ -43,6 +44,7 @@ import { DeletionCapacity } from './deletion-capacity.ts';
 import { canGrow, GrowthGate } from './growth-gate.ts';
 import { type ClusterHealth, HealthMonitor, REPORT_MS } from './health.ts';
 import { IdleCheckpoints } from './idle-checkpoints.ts';
+import { KeyTrimmer } from './key-trimmer.ts';
 import { CLIENT, ClusterNode, type ClusterNodeOptions, type ClusterPorts } from './node.ts';
 import { Purger } from './purger.ts';
 import { QuorumSpace } from './quorum-space.ts';
@@ -64,6 +66,8 @@ export type NetworkNodeOptions = {
   readonly storage: OpenedDisk;
   /** Measures and frees the disk space of the data directory. Null or omitted if the storage is in memory. */
   readonly space?: DirectorySpace | null;
+  /** The cluster's format. A node without one, as in virtual time, keeps its idempotency records whole until they expire. */
+  readonly format?: ClusterFormat;
   readonly transport: PeerTransport;
   readonly clusterName: string;
   readonly types: ActorTypes;
@@ -122,6 +126,7 @@ export class NetworkNode extends ClusterNode implements ServedNode {
   readonly #quorumSpace: QuorumSpace;
   readonly #reclaimer: SpaceReclaimer;
   readonly #purger: Purger;
+  readonly #trimmer: KeyTrimmer | undefined;
   readonly #gate: GrowthGate;
   readonly #scrubber: Scrubber;
   readonly #bootstrap: Bootstrap;
@@ -220,6 +225,7 @@ export class NetworkNode extends ClusterNode implements ServedNode {
       submit: (from, done) => this.serve({ type: 'purge', from }, 0, done),
       reaches: (index) => this.reaches(index, REQUEST_MS),
     });
+    this.#trimmer = options.format && this.#createTrimmer(options.format);
     this.#gate = new GrowthGate({
       keys: this.replica.stateMachine.keys,
       timers,
@@ -227,6 +233,7 @@ export class NetworkNode extends ClusterNode implements ServedNode {
       isClusterFull: () => this.isFull,
       findLimitingDisk: () => (this.failure === null ? this.#quorumSpace.findLimitingDisk() : null),
       snapshots: () => this.replica.raft.snapshot.context.snapshots,
+      explainUse: (use) => this.#trimmer?.explain(use) ?? '',
     });
     this.#bootstrap = new Bootstrap({ ...options, replica, health: this.#health, notify });
     this.#idleCheckpoints = space && new IdleCheckpoints(this.replica);
@@ -238,6 +245,17 @@ export class NetworkNode extends ClusterNode implements ServedNode {
     listen(streams.applied, ({ entries }) => this.#onApplied(entries));
     listen(streams.leaderChanges, () => this.#health.sendReport());
     listen(this.failures, () => this.#interruptStreams());
+  }
+
+  #createTrimmer(format: ClusterFormat): KeyTrimmer {
+    return new KeyTrimmer({
+      replica: this.replica,
+      types: this.#options.types,
+      format,
+      findLimitingDisk: () => this.#quorumSpace.findLimitingDisk()?.disk,
+      findDeletionLimit: () => this.#findDeletionLimit(),
+      request: (op, bytes) => new Promise((resolve) => this.ask(op, bytes, resolve)),
+    });
   }
 
   override start(): void {
@@ -296,6 +314,7 @@ export class NetworkNode extends ClusterNode implements ServedNode {
       if (this.#options.space) this.replica.saveCommitIndex();
       this.#reclaimer.tick();
       this.#purger.tick();
+      this.#trimmer?.tick();
     });
   }
 
@@ -349,6 +368,7 @@ export class NetworkNode extends ClusterNode implements ServedNode {
     if (index !== null) await this.reaches(index, REQUEST_MS);
     this.#scrubber.end();
     if (this.keys.unpurgedBytes > 0) await this.#purger.purgeAll();
+    await this.#trimmer?.trimAll();
     return this.#compactor.compact();
   }
 

@@ -43,7 +43,12 @@ type ClientRecords = {
   /** True if this client has not been written to the replicated state yet. */
   readonly isNew: boolean;
 };
-type ClientItem = readonly [index: number, ackedBelow: number, results: EncodedResults, lastMinute: number];
+export type ClientItem = readonly [
+  index: number,
+  ackedBelow: number,
+  results: EncodedResults,
+  lastMinute: number,
+];
 type ClientBackupRecord = Extract<BackupRecord, { requests: string }>;
 type RecordOptions = {
   readonly retentionMs?: number | undefined;
@@ -66,7 +71,7 @@ export const EXPIRY_PREFIX = 'expiry/';
 const ENTRIES_PER_EXPIRY_GROUP = 32;
 const MINUTE_DIGITS = 9;
 const EXPIRY_CLOCK_ITEM = 'minutes';
-const MINUTE_MS = 60_000;
+export const MINUTE_MS = 60_000;
 /** The approximate limit for the clients that one `expire_keys` log entry deletes. Later entries delete the rest. */
 export const MAX_SWEPT_CLIENTS = 500;
 
@@ -230,15 +235,16 @@ export class IdempotencyRecords {
       const group = name.slice(name.lastIndexOf('/') + 1);
       items.set(name, undefined);
       for (const clientId of clientIds) {
-        const [, , results = [], lastMinute = 0] = items.peek<ClientItem>(REQUESTS_PREFIX + clientId) ?? [];
+        const item = items.peek<ClientItem>(REQUESTS_PREFIX + clientId);
+        // A shorter retention may have removed the record already.
+        if (item === undefined) continue;
+        const [, , , lastMinute] = item;
         // A key is kept while a duplicate of its event is in the outbox.
         if (lastMinute >= minute || (hasKeyedMessages && (yield* hasKeyedMessage(items, clientId)))) {
           addExpiry(items, expiryName(Math.max(lastMinute, minute), group), sinceIndex, clientId);
           continue;
         }
-        items.set(REQUESTS_PREFIX + clientId, undefined);
-        for (const [number, result] of results)
-          if (isOverflowed(result)) items.set(REQUESTS_PREFIX + overflowName(clientId, number), undefined);
+        removeClient(items, clientId, item);
       }
     }
   }
@@ -325,8 +331,15 @@ export function loadClientRecord(
   items.set(expiryName(lastMinute, `${index}.${position}`), [index, [clientId]] satisfies ExpiryItem);
 }
 
-/** Decodes a result, without the data of an actor that was deleted since. No index leads from an actor to its results. */
-function readResult(items: Pick<FrozenItems, 'get'>, encoded: EncodedResult): StoredResult {
+/** Removes a client's records, including those that have overflowed. */
+export function removeClient(items: StateItems, clientId: string, [, , results]: ClientItem): void {
+  items.set(REQUESTS_PREFIX + clientId, undefined);
+  for (const [number, result] of results)
+    if (isOverflowed(result)) items.set(REQUESTS_PREFIX + overflowName(clientId, number), undefined);
+}
+
+/** Decodes a result, without the data of an actor that was deleted since. The record keeps that data until a trim. */
+export function readResult(items: Pick<FrozenItems, 'get'>, encoded: EncodedResult): StoredResult {
   const result = decodeResult(encoded);
   const { index, outcome, actor } = result;
   if (actor === undefined || !isDeletedSince(items, actor, index)) return result;
@@ -337,7 +350,7 @@ function createClient(): ClientRecords {
   return { index: 0, ackedBelow: 0, results: new TransientMap(), lastMinute: 0, isNew: true };
 }
 
-function readMinute(items: StateItems): number {
+export function readMinute(items: StateItems): number {
   return items.get<ClockItem>(EXPIRY_CLOCK_ITEM)?.[1] ?? 0;
 }
 

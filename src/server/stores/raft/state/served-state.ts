@@ -35,6 +35,7 @@ import {
   SCRUB,
   SCRUB_OK,
   type Stamps,
+  type TrimKeysOperation,
   type UnloggedOperation,
 } from '../../../wire/operations.ts';
 import { servedOperations } from '../../../wire/served-shapes.ts';
@@ -47,6 +48,7 @@ import { ACTOR_PREFIXES, isDeletedSince } from './actor-items.ts';
 import { ActorTables, type AppliedChange } from './actor-tables.ts';
 import { applyRestore, RESTORING_ERROR } from './backup.ts';
 import { IdempotencyRecords } from './idempotency.ts';
+import { applyRetention, applyTrim } from './idempotency-trims.ts';
 import type { ServedCommand, ServedRecovery } from './recovery-plan.ts';
 
 /**
@@ -68,6 +70,13 @@ const NO_ACTORS_ERROR = {
   type: 'error',
   code: ERROR.notSupported,
   text: 'the leader runs no durable actors',
+} as const;
+
+const NO_ROOM_TO_TRIM = {
+  type: 'error',
+  code: ERROR.temporarilyUnavailable,
+  reason: 'noRoomToDelete',
+  text: 'the disks have no space to rewrite idempotency records before the next checkpoint',
 } as const;
 
 /** The callbacks through which `ServedState` talks to the runtime that executes durable actors. */
@@ -241,6 +250,11 @@ export class ServedState implements CheckableStateMachine {
       yield* this.idempotency.expireRecords(op.minute, index);
       return { index, outcome: { type: 'expire_keys_ok' } };
     }
+    if (op.type === 'retain_keys') {
+      applyRetention(this.items, op, index);
+      return { index, outcome: { type: 'expire_keys_ok' } };
+    }
+    if (op.type === 'trim_keys') return { index, outcome: yield* this.#trimKeys(op) };
     const work = this.keys.apply(op, index, term);
     if (!('idempotencyKey' in op) || op.idempotencyKey === undefined) return { index, outcome: yield* work };
     return yield* this.idempotency.apply(
@@ -250,6 +264,13 @@ export class ServedState implements CheckableStateMachine {
       work,
       () => JSON.stringify(withoutVaryingFields(op)),
     );
+  }
+
+  *#trimKeys(op: TrimKeysOperation & Stamps): Sliced<Outcome> {
+    if (!this.keys.deletedBytes.addIfFits(op.bytes, op)) return NO_ROOM_TO_TRIM;
+    this.idempotency.flush();
+    yield* this.items.isolate(applyTrim(this.items, op));
+    return { type: 'expire_keys_ok' };
   }
 
   *#applyRestore(op: RestoreOperation, logIndex: number): Sliced<CommandResult> {
@@ -306,7 +327,8 @@ export class ServedState implements CheckableStateMachine {
 
 function canDelete(op: ServedCommand): boolean {
   if (op.type === 'txn') return listSteps(op).some(({ type }) => type === 'delete');
-  return op.type === 'delete' || op.type === 'purge' || (op.type === 'lease' && op.action !== 'grant');
+  if (op.type === 'lease') return op.action !== 'grant';
+  return op.type === 'delete' || op.type === 'purge' || op.type === 'trim_keys';
 }
 
 /**
