@@ -150,6 +150,14 @@ it('says what it needs on a Node.js without node:ffi', async () => {
   expect(outcome).toContain('use Node.js 26.9 or later');
 });
 
+it("says that it does not work under Node's permission model", async () => {
+  const { outcome } = await start([
+    'env',
+    'NODE_OPTIONS=--permission --allow-fs-read=* --allow-fs-write=* --allow-ffi',
+  ]);
+  expect(outcome).toContain('start Node.js without --permission');
+});
+
 /** Takes the lock as a release of format 25 does, with a reader slot of LMDB. */
 function startFormat25() {
   const options = { path: join(directory, '.lock-holder'), noSubdir: true, noSync: true, maxReaders: 1 };

@@ -4,6 +4,7 @@ import type { DiskFailure } from '../../runtime/ports.ts';
 import { formatBytes } from '../../util/format.ts';
 import type { Engine } from '../engine.ts';
 import { ChecksumCodec } from '../records.ts';
+import { StorageError } from '../storage-error.ts';
 import { readSuperblocks, type Superblock } from '../superblock.ts';
 import { lockDirectory, restrictPermissions } from './data-directory.ts';
 import { DiskSpace, type DiskUse, SMALL_FILES_BYTES } from './disk-space.ts';
@@ -37,6 +38,13 @@ export async function openDirectory(
   directory: string,
   validate?: (superblock: Superblock) => void | Promise<void>,
 ): Promise<DurableDirectory> {
+  if (process.permission !== undefined) {
+    throw new StorageError(
+      'unusable',
+      "a data directory needs fdatasync, which Node's permission model disables whatever it allows",
+      'start Node.js without --permission',
+    );
+  }
   const space = new DiskSpace(directory);
   const hasSpace = await space.ensureSpace(SMALL_FILES_BYTES);
   const releaseLock = lockDirectory(directory);
