@@ -1,7 +1,6 @@
 import { durationText } from '../../core/runtime/introspection/labels.ts';
 import { stateText } from '../../core/runtime/plain-data.ts';
-import { messageOf } from '../../core/util/format.ts';
-import { MAX_TIMERS_PER_WAIT, namesOf } from '../paths/moment.ts';
+import { attempt, MAX_TIMERS_PER_WAIT, namesOf } from '../paths/moment.ts';
 import type { PendingTimer } from './session.ts';
 import { inModel, type Trail } from './trail.ts';
 
@@ -70,15 +69,13 @@ export class OwnTimers {
   #waitFor({ trail, timer: { dueMs, delayMs, repeats }, isBasic }: Sighting): Trail | null {
     const waitsMs = [dueMs - trail.moment.nowMs, ...(repeats && isBasic ? [(LAST_TICK - 1) * delayMs] : [])];
     let end = trail;
-    try {
+    const obstacle = attempt(() => {
       for (const waitMs of waitsMs) end = inModel(() => end.take({ kind: 'wait', waitMs }));
-    } catch (error) {
-      // The machine itself throws during the wait, or fires too many timers.
-      if (end === trail && isBasic)
-        this.uncovered.add(
-          `the implementation's timer of ${durationText(delayMs)} in ${stateText(trail.state.value) || 'its only state'}, because the machine cannot wait for it: ${messageOf(error)}`,
-        );
-    }
+    });
+    if (obstacle && end === trail && isBasic)
+      this.uncovered.add(
+        `the implementation's timer of ${durationText(delayMs)} in ${stateText(trail.state.value) || 'its only state'}, because the machine cannot wait for it: ${obstacle.message}`,
+      );
     return end === trail ? null : end;
   }
 }

@@ -1,12 +1,13 @@
-import { listFailures, listSuccesses } from '../paths/events.ts';
 import { type Edge, type Graph, labelOf, type Place } from '../paths/graph.ts';
-import { isUnnoticed, namesOf, retime } from '../paths/moment.ts';
-import { timerOf } from '../paths/pending.ts';
+import { ImpossibleStep, isUnnoticed, namesOf, retime } from '../paths/moment.ts';
+import { pendingOf, timerOf } from '../paths/pending.ts';
 import { schedule } from '../paths/schedule.ts';
 import { listMoves, type Visit } from '../paths/visit.ts';
-import { ImpossibleStep, type ModelStep, type Subject, Trail, toStep } from './trail.ts';
+import { type ModelStep, type Subject, Trail, toStep } from './trail.ts';
 
-/** A trail, and where it is in the graph. Immutable. Each method throws if the machine cannot take its steps. */
+export const OTHER_WAY = 'the machine goes another way than in the search, which merges times and states';
+
+/** A trail, and where it is in the graph. Immutable. Each method throws an `ImpossibleStep` if the machine cannot take its steps. */
 export class Position {
   readonly trail: Trail;
   /** Undefined beyond the part that the search has seen. */
@@ -15,20 +16,25 @@ export class Position {
   readonly edges: readonly Edge[];
   readonly previous: Position | null;
 
-  private constructor(previous: Position | null, trail: Trail, from: Place | undefined, label?: string) {
-    const edges: Edge[] = [];
-    let place = from;
-    for (const visit of trail.visits.filter(({ via }) => via !== null)) {
-      const timer = timerOf(visit.via!.event);
-      const edge = findEdge(place, timer === undefined ? label : `timer ${timer}`, visit);
-      if (edge !== undefined) edges.push(edge);
-      place = edge?.to;
-    }
+  private constructor(
+    previous: Position | null,
+    trail: Trail,
+    { place, edges }: Pick<Position, 'place' | 'edges'>,
+  ) {
     [this.previous, this.trail, this.place, this.edges] = [previous, trail, place, edges];
   }
 
   static start(subject: Subject, graph: Graph, input: number): Position {
-    return new Position(null, Trail.start(subject, input), graph.starts.get(input));
+    const trail = Trail.start(subject, input);
+    return new Position(null, trail, locate(trail, graph.starts.get(input)));
+  }
+
+  /** Takes the search's own path over an edge. Only that path tells the edge from one that differs in its timestamps. */
+  static cross(subject: Subject, graph: Graph, edge: Edge): Position {
+    const end = Position.follow(subject, graph, edge.visit);
+    if (end.edges.includes(edge)) return end;
+    if (!isAlike(edge.visit, end.trail.moment.visit)) throw new ImpossibleStep(OTHER_WAY);
+    return new Position(end.previous, end.trail, { place: edge.to, edges: [edge] });
   }
 
   /** Takes a path of the search, with the waits that it needs. */
@@ -53,7 +59,8 @@ export class Position {
   }
 
   take(step: ModelStep, label?: string): Position {
-    return new Position(this, this.trail.take(step), this.place, label);
+    const trail = this.trail.take(step);
+    return new Position(this, trail, locate(trail, this.place, label));
   }
 
   /** Takes no step if the time has come already. */
@@ -63,31 +70,41 @@ export class Position {
   }
 
   /** Causes the event of an edge. The machine may still go another way, if other timers fire first. */
-  cause({ visit, label }: Edge): Position {
+  cause(edge: Edge): Position {
+    const { visit, label } = edge;
     const timer = timerOf(visit.via!.event);
-    if (timer === undefined) return this.take(toStep(this.trail, visit.via!), label);
+    if (timer === undefined) {
+      const send = (from: Position) => from.take(toStep(from.trail, visit.via!), label);
+      const atOnce = send(this);
+      if (atOnce.edges.includes(edge) || pendingOf(visit.state).last.readingMs === undefined) return atOnce;
+      // The step reads the clock, so it may need the wait that it had in the search.
+      const [earlierMs = 0, ownMs = 0] = schedule(listMoves(visit)).timesMs.slice(-2);
+      return send(this.waitUntil(this.trail.moment.nowMs + ownMs - earlierMs));
+    }
     const dueMs = this.trail.moment.dueMs.get(timer);
     if (dueMs === undefined) throw new ImpossibleStep('this timer does not run');
     return this.waitUntil(dueMs);
   }
-
-  /** Ends a call that the machine has abandoned, with its first example. */
-  endLate(kind: 'result' | 'failure', actor: string, call: number): Position {
-    const { child } = this.trail.calls.find((one) => one.actor === actor && one.call === call)!;
-    const examples = (kind === 'result' ? listSuccesses : listFailures)(this.trail.subject.model, child);
-    if (examples.length === 0) throw new ImpossibleStep('this actor never ends so');
-    return this.take({ kind, actor, call });
-  }
 }
 
-/** The same event has several edges if the time decides, or if the search has merged states. */
-function findEdge(place: Place | undefined, label: string | undefined, visit: Visit): Edge | undefined {
-  const names = namesOf(visit);
-  const value = JSON.stringify(visit.state.value);
-  return place?.edges.find(
-    (edge) =>
-      edge.label === label &&
-      namesOf(edge.visit) === names &&
-      JSON.stringify(edge.visit.state.value) === value,
+/** The edges of a trail's last step, and the place to which they lead. @param label that of the event, if it is no timer */
+function locate(trail: Trail, from: Place | undefined, label?: string): Pick<Position, 'place' | 'edges'> {
+  const edges: Edge[] = [];
+  let place = from;
+  for (const visit of trail.visits.filter(({ via }) => via !== null)) {
+    const timer = timerOf(visit.via!.event);
+    const wanted = timer === undefined ? label : `timer ${timer}`;
+    // The same event has several edges if the time decides, or if the search has merged states.
+    const edge = place?.edges.find((one) => one.label === wanted && isAlike(one.visit, visit));
+    if (edge !== undefined) edges.push(edge);
+    place = edge?.to;
+  }
+  return { place, edges };
+}
+
+function isAlike(one: Visit, other: Visit): boolean {
+  if (one === other) return true;
+  return (
+    namesOf(one) === namesOf(other) && JSON.stringify(one.state.value) === JSON.stringify(other.state.value)
   );
 }

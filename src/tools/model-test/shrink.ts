@@ -1,5 +1,6 @@
 import { readRealMs } from '../../core/platform/real-time.ts';
 import type { Graph } from '../paths/graph.ts';
+import { attempt, ImpossibleStep } from '../paths/moment.ts';
 import { serializeExactly } from '../search/parts.ts';
 import { Position } from './position.ts';
 import type { Mismatch } from './session.ts';
@@ -91,11 +92,8 @@ function indexShortcuts({ subject }: Trail, graph: Graph) {
       .filter(({ visit }) => visit.depth < length)
       .flatMap(({ visit }) =>
         known.getOrInsertComputed(visit, () => {
-          try {
-            return [inModel(() => Position.follow(subject, graph, visit).trail)];
-          } catch {
-            return [];
-          }
+          const end = inModel(() => attempt(() => Position.follow(subject, graph, visit)));
+          return end instanceof ImpossibleStep ? [] : [end.trail];
         }),
       );
 }
@@ -104,11 +102,8 @@ function indexShortcuts({ subject }: Trail, graph: Graph) {
 export function replay([beginning, rest]: Candidate): Trail {
   let trail = beginning;
   for (const original of rest) {
-    try {
-      trail = repeat(trail, original);
-    } catch {
-      // The next step may be possible again.
-    }
+    const next = attempt(() => repeat(trail, original));
+    if (!(next instanceof ImpossibleStep)) trail = next;
   }
   return trail;
 }

@@ -1,6 +1,6 @@
 import { isDeepStrictEqual } from 'node:util';
 import type { AnyActor, AnyStateMachine } from 'xstate';
-import { counted, messageOf } from '../../core/util/format.ts';
+import { messageOf } from '../../core/util/format.ts';
 import { inWords } from '../../core/util/usage.ts';
 import { formatReport, listFailures } from '../paths/advice.ts';
 import { listUnusedExamples } from '../paths/events.ts';
@@ -10,7 +10,7 @@ import type { SearchModel } from '../paths/model.ts';
 import { checkKnown, checkNames } from '../paths/options.ts';
 import { createMachineRunner } from '../paths/runner.ts';
 import type { Search } from '../paths/search.ts';
-import { type ModelTestResult, measureCoverage } from './coverage.ts';
+import { listMissedGoals, type ModelTestResult, measureCoverage } from './coverage.ts';
 import { execute, listActorNames } from './execute.ts';
 import { formatMismatch } from './failure.ts';
 import { type GivenStep, takeSteps } from './given-steps.ts';
@@ -101,13 +101,13 @@ async function testTours(model: SearchModel, harness: AnyHarness, run: TestRun):
   checkExpected(harness, suite.trails);
   const excused = new Set<string>();
   const trails = await takeSuite(harness, run, real, suite, excused);
-  const { result, unreached, untaken, summary } = measureCoverage(model, trails);
+  const { result, unreached, untaken, summary, guards } = measureCoverage(model, trails);
+  const missed = listMissedGoals(suite, harness.maxSteps);
   const isUnchecked = model.invariants !== undefined && (real.isCutOff || real.missing.size > 0);
   const report = [
     summary,
-    suite.isShort
-      ? `${counted(harness.maxSteps!, 'step')} are too few for the basic goals. Raise \`maxSteps\`.`
-      : '',
+    ...missed.notes,
+    guards,
     inModel(() => formatReport(exploration, { ...gaps, states: unreached, untaken })),
     excused.size === 0
       ? ''
@@ -119,6 +119,7 @@ async function testTours(model: SearchModel, harness: AnyHarness, run: TestRun):
     ...result,
     uncovered: [
       ...result.uncovered,
+      ...missed.uncovered,
       ...gaps.requests,
       ...run.ownTimers.uncovered,
       ...(isUnchecked ? ['the invariants in some states'] : []),

@@ -7,7 +7,7 @@ import { type Child, listChildren } from '../paths/children.ts';
 import { withFixedReadings } from '../paths/clock.ts';
 import { createFailure, findExamples, isPromise, listAbandoned } from '../paths/events.ts';
 import type { SearchModel } from '../paths/model.ts';
-import { Moment, type Stepper } from '../paths/moment.ts';
+import { ImpossibleStep, Moment, type Stepper } from '../paths/moment.ts';
 import { listOwn, pendingOf } from '../paths/pending.ts';
 import { isOpen, listSendable } from '../paths/runner.ts';
 import { type AnyOutcome, CallLog, concatOutcomes, stayIn, toOutcome } from '../paths/steps.ts';
@@ -42,9 +42,6 @@ export type StartedCall = AnyOutcome['started'][number] & {
 
 export type Subject = { readonly model: SearchModel; readonly runner: Stepper };
 
-/** A step that cannot happen at this point of a path. */
-export class ImpossibleStep extends RangeError {}
-
 /** The steps of a test so far, and what the machine has done in the last one. Immutable, so a planner can go back. */
 export class Trail {
   readonly subject: Subject;
@@ -74,7 +71,7 @@ export class Trail {
     if (previous !== null) [this.moment, this.outcome] = [previous.moment, stayIn(previous.state, this.#log)];
   }
 
-  /** @param input an index of the model's inputs @throws what the machine throws */
+  /** @param input an index of the model's inputs @throws ImpossibleStep */
   static start(subject: Subject, input: number): Trail {
     const trail = new Trail(subject, null, null);
     trail.#record(Moment.start(subject.model, subject.runner, input));
@@ -104,7 +101,7 @@ export class Trail {
     return listSendable(model, this.state, 'any').some((one) => isDeepStrictEqual(one, event));
   }
 
-  /** @throws ImpossibleStep, or what the machine throws */
+  /** @throws ImpossibleStep */
   take(step: ModelStep): Trail {
     if (step.kind === 'wait') return new Trail(this.subject, this, step).#wait(step.waitMs);
     if (step.kind === 'event') return new Trail(this.subject, this, step).#send(step.event);

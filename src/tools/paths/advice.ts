@@ -83,7 +83,7 @@ export function formatReport(exploration: Exploration, gaps: Gaps, plans: readon
 const FIXED_RANDOMNESS =
   'Not checked: the invariants with other values of Math.random(). To try others, pass them in events, or check a scenario.';
 
-function shorten(items: readonly string[]): readonly string[] {
+export function shorten(items: readonly string[]): readonly string[] {
   return items.length > MAX_LISTED
     ? [...items.slice(0, MAX_LISTED), `${items.length - MAX_LISTED} more`]
     : items;

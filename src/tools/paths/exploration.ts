@@ -1,6 +1,6 @@
 import { chartModelOf, createChartRunner } from './chart-runner.ts';
 import { collectUnvaried, type Unvaried } from './clock.ts';
-import { listPathGoals } from './edge-goals.ts';
+import { GoalMap, listPathGoals } from './edge-goals.ts';
 import { hasExactTimes, type PathPlan, planPath } from './found-path.ts';
 import { listGoals } from './goals.ts';
 import { Graph } from './graph.ts';
@@ -114,13 +114,13 @@ function selectRealPaths(search: Search): Visit[] {
 
 /** The shortest real path to each goal that needs no ignored step. */
 function listVariants(search: Search): Visit[] {
-  const reached = new Set<string>();
+  const reached = new GoalMap<true>();
   return new Graph(search).edges.flatMap((edge) => {
     if (edge.moves.length === 0) return [];
-    const goals = listPathGoals(edge).filter((goal) => !reached.has(goal));
+    const goals = listPathGoals(edge).filter((goal) => !reached.get(goal));
     if (goals.length === 0 || !hasExactTimes(edge.visit)) return [];
-    for (const goal of goals) reached.add(goal);
-    const isNewMove = edge.moves.some((move) => goals.includes(move));
+    for (const goal of goals) reached.getOrInsertComputed(goal, () => true);
+    const isNewMove = goals.some(([, [condition]]) => condition === 'any');
     const ends = (isNewMove ? [true, false] : [false])
       .values()
       .map((waits) => search.endPath(edge.visit, waits));

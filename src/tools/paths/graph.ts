@@ -3,11 +3,12 @@ import { lacksId } from '../../core/xstate/actors.ts';
 import { decodeEvent, endedChildOf } from '../../core/xstate/events.ts';
 import { activeStates, type ChartState } from '../../core/xstate/outline.ts';
 import { isStub, listActors, listChildren, toChild } from './children.ts';
+import type { Topic } from './edge-goals.ts';
 import { FieldValues } from './field-values.ts';
 import { omitStamps } from './identity.ts';
 import type { Stepper } from './moment.ts';
 import { isIdle, isWithin, type NamedTransition, stateName } from './names.ts';
-import { afterIdleStep, pendingOf, timerOf } from './pending.ts';
+import { afterIdleStep, pendingOf, type StepRecord, timerOf } from './pending.ts';
 import { isOpen, listSendable } from './runner.ts';
 import type { Search } from './search.ts';
 import type { Visit } from './visit.ts';
@@ -35,12 +36,10 @@ export type Edge = {
   readonly cause: string;
   /** The shortest path that ends with this step. */
   readonly visit: Visit;
-  /** The transitions whose guards are false. */
-  readonly refused: readonly NamedTransition[];
   /** The transitions that the event itself selects. Empty if the machine ignores it. */
   readonly selected: readonly NamedTransition[];
-  /** Each of these transitions with each active leaf of its source, such as `call hangUp from call.held`. */
-  readonly moves: readonly string[];
+  /** Each of these transitions with each active leaf of its source. */
+  readonly moves: readonly Topic[];
 };
 
 /** The places and steps that a search has found. It may lack the steps from some places, if the search was cut off. */
@@ -56,10 +55,10 @@ export class Graph {
 
   constructor(search: Search) {
     this.#search = search;
-    for (const { visit, refused } of search.steps) {
+    for (const visit of search.steps) {
       const to = this.#placeOf(visit);
       if (visit.via === null) this.starts.set(visit.input, to);
-      else this.#connect(this.#placeOf(visit.via.from), to, visit, refused);
+      else this.#connect(this.#placeOf(visit.via.from), to, visit);
     }
   }
 
@@ -76,8 +75,14 @@ export class Graph {
       const handled = new Set(listSendable(model, from.state, 'handled').map(({ type }) => type));
       const possible = listSendable(model, from.state, 'any');
       for (const event of possible.filter(({ type }) => !handled.has(type))) {
-        const visit = { ...from, depth: from.depth + 1, via: { from, event, possible }, taken: [] };
-        this.#connect(place, place, visit, []);
+        const visit = {
+          ...from,
+          depth: from.depth + 1,
+          via: { from, event, possible },
+          taken: [],
+          refused: [],
+        };
+        this.#connect(place, place, visit);
       }
     }
   }
@@ -91,8 +96,7 @@ export class Graph {
     const isPlain = ({ state }: Visit) =>
       pendingOf(state).last.draws.length === 0 &&
       listActors(state).every((actor) => !lacksId(actor) && isStub(toChild(actor).logic!));
-    if (model.serialize || model.maxValues || readsClock || !steps.every(({ visit }) => isPlain(visit)))
-      return undefined;
+    if (model.serialize || model.maxValues || readsClock || !steps.every(isPlain)) return undefined;
     const places = new WeakMap<Visit, Place>();
     return ({ input, via }) => {
       const start = via === null ? this.starts.get(input) : undefined;
@@ -106,14 +110,16 @@ export class Graph {
     };
   }
 
-  #connect(from: Place, to: Place, visit: Visit, refused: Edge['refused']): void {
+  #connect(from: Place, to: Place, visit: Visit): void {
     const { event, possible } = visit.via!;
     const label = labelOf(event, possible);
     if (from.edges.some((edge) => edge.to === to && edge.label === label)) return;
     const [first] = visit.taken;
     const selected = visit.taken.filter((one) => one.event === first!.event && !isIdle(one));
     const moves = selected.flatMap(({ name, source }) =>
-      from.leaves.filter((leaf) => isWithin(leaf.node, source)).map((leaf) => `${name} from ${leaf.name}`),
+      from.leaves
+        .filter((leaf) => isWithin(leaf.node, source))
+        .map((leaf): Topic => ['transition', name, leaf.name]),
     );
     const edge = {
       from,
@@ -121,7 +127,6 @@ export class Graph {
       label,
       cause: causeOf(visit.via!.from.state, event),
       visit,
-      refused,
       selected,
       moves,
     };
@@ -146,6 +151,11 @@ export class Graph {
       edges: [],
     }));
   }
+}
+
+/** What a step has done. An ignored one shares its state with the step before it. */
+export function recordOf({ visit }: Edge): StepRecord {
+  return pendingOf(visit.state === visit.via!.from.state ? undefined : visit.state).last;
 }
 
 /** Whether two objects stand for the same example, or the same timer. */

@@ -1,5 +1,5 @@
 import type { AnyEventObject } from 'xstate';
-import { formatNumber } from '../../core/util/format.ts';
+import { formatNumber, messageOf } from '../../core/util/format.ts';
 import type { AnyModel } from './model.ts';
 import { createTimerEvent, pendingOf, timerOf, withTime } from './pending.ts';
 import type { Runner, Trigger } from './runner.ts';
@@ -8,6 +8,19 @@ import { listMoves, type Move, type Visit } from './visit.ts';
 
 /** Ends a wait in which a short timer repeats. */
 export const MAX_TIMERS_PER_WAIT = 10_000;
+
+/** A step that cannot happen at this point of a path. If the machine throws in it, that error is the `cause`. */
+export class ImpossibleStep extends RangeError {}
+
+/** Returns the result of some steps, or the reason why one of them is impossible. All other errors pass. */
+export function attempt<T>(takeSteps: () => T): T | ImpossibleStep {
+  try {
+    return takeSteps();
+  } catch (error) {
+    if (error instanceof ImpossibleStep) return error;
+    throw error;
+  }
+}
 
 /** A runner that may know the result of a step from a search. The path of such a visit is that of the search. */
 export type Stepper = Runner & { readonly recall?: (move: Move) => Visit | undefined };
@@ -28,27 +41,27 @@ export class Moment {
     this.dueMs = dueMs;
   }
 
-  /** @param input an index of the model's inputs @throws what the machine throws */
+  /** @param input an index of the model's inputs @throws ImpossibleStep */
   static start({ inputs }: AnyModel, runner: Stepper, input: number): Moment {
     const before = new Moment(runner, undefined as never, 0, new Map());
     return before.#take({ input, depth: 0, via: null }, { input: inputs?.[input] });
   }
 
-  /** @throws what the machine throws */
+  /** @throws ImpossibleStep */
   send(event: AnyEventObject, possible: readonly AnyEventObject[] = []): Moment {
     const { input, depth, state } = this.visit;
     const move = { input, depth: depth + 1, via: { from: this.visit, event, possible } };
     return this.#take(move, { state, event: withTime(event, this.nowMs) });
   }
 
-  /** Fires the timers that are due by a time, and yields the moment after each. @throws what the machine throws */
+  /** Fires the timers that are due by a time, and yields the moment after each. @throws ImpossibleStep */
   *fireUntil(endMs: number): Generator<Moment> {
     let moment: Moment = this;
     for (let count = 0; ; count += 1) {
       const firstMs = Math.min(...moment.dueMs.values());
       if (firstMs > endMs) return;
       if (count === MAX_TIMERS_PER_WAIT)
-        throw new RangeError(`more than ${formatNumber(count)} timers fire in one step`);
+        throw new ImpossibleStep(`more than ${formatNumber(count)} timers fire in one step`);
       const [id] = moment.dueMs.entries().find(([, ms]) => ms === firstMs)!;
       moment = moment.at(firstMs).send(createTimerEvent(moment.visit.state, id));
       yield moment;
@@ -80,9 +93,10 @@ export class Moment {
 
   #compute(move: Move, trigger: Trigger): Visit {
     const outcome = this.#runner.run(trigger)[0]!;
-    if ('cause' in outcome) throw outcome.cause;
+    if ('cause' in outcome) throw new ImpossibleStep(messageOf(outcome.cause), { cause: outcome.cause });
     const marks = { missing: [], assumes: [], abandoned: [], timing: 'settled' } as const;
-    return { ...move, ...marks, state: outcome.state, taken: outcome.trace.taken };
+    const { taken, refused } = outcome.trace;
+    return { ...move, ...marks, state: outcome.state, taken, refused };
   }
 }
 
@@ -93,7 +107,7 @@ export class Moment {
 export function retime(model: AnyModel, runner: Runner, last: Visit): Visit | null {
   const visits = listMoves(last).slice(1);
   if (visits.some(({ via }) => via!.isLate)) return null;
-  try {
+  const result = attempt(() => {
     let moment: Moment | undefined = Moment.start(model, runner, last.input);
     for (const visit of visits) {
       if (visit !== last && isUnnoticed(visit)) continue;
@@ -103,9 +117,8 @@ export function retime(model: AnyModel, runner: Runner, last: Visit): Visit | nu
       if (moment === undefined || namesOf(moment.visit) !== namesOf(visit)) return null;
     }
     return { ...fireDue(moment).visit, missing: last.missing };
-  } catch {
-    return null;
-  }
+  });
+  return result instanceof ImpossibleStep ? null : result;
 }
 
 function fireDue(moment: Moment): Moment {

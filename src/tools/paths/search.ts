@@ -17,7 +17,6 @@ import { InPlaceChanges } from './in-place.ts';
 import { listLateVisits } from './late.ts';
 import { trackMissing, watchFields } from './missing.ts';
 import type { AnyModel, SearchModel } from './model.ts';
-import type { NamedTransition } from './names.ts';
 import { type Pending, pendingOf, timerOf, withPending } from './pending.ts';
 import { isRecorded, occasionOf, type Runner, type Trace } from './runner.ts';
 import { isOwnChart } from './stepper.ts';
@@ -73,8 +72,8 @@ export class Search {
   readonly visits: Visit[] = [];
   /** The paths that end with something new: a transition, a guard's result, a state or an example. With `all`, every path. */
   readonly paths: PathEnd[] = [];
-  /** With `keepsSteps`, each step that a test can take, and the transitions whose guards were false in it. */
-  readonly steps: { readonly visit: Visit; readonly refused: readonly NamedTransition[] }[] = [];
+  /** With `keepsSteps`, each step that a test can take. */
+  readonly steps: Visit[] = [];
   /** With `all` or `keepsSteps`, the state of each visit, with its running timers and its children. */
   readonly places = new Map<Visit, string>();
   /** With `toState`, the first visit of each state in which the machine can wait. */
@@ -203,8 +202,7 @@ export class Search {
       if (end !== null) this.paths.push(end);
       const added = this.#add(visit, isNovel);
       if (added !== null && isNovel) this.#novel.add(added);
-      if (this.model.keepsSteps && visit.timing !== 'undrivable')
-        this.steps.push({ visit, refused: trace.refused });
+      if (this.model.keepsSteps && visit.timing !== 'undrivable') this.steps.push(visit);
       if (occasionOf(this.model) === 'any') this.#addLatePaths(end?.visit, added);
     }
   }
@@ -264,8 +262,8 @@ export class Search {
           const { state } = outcome;
           const missing = trace.missing.size === 0 ? earlier : [...new Set([...earlier, ...trace.missing])];
           const marks = { abandoned: this.#listAbandoned(move, state), timing: timingOf(move, state) };
-          const { assumes, taken } = trace;
-          return [{ visit: { ...move, state, missing, assumes, taken, ...marks }, trace }];
+          const { assumes, taken, refused } = trace;
+          return [{ visit: { ...move, state, missing, assumes, taken, refused, ...marks }, trace }];
         }
         const { cause } = outcome;
         this.hasBlockedSteps = true;

@@ -26,6 +26,8 @@ export type Visit = Move & {
   readonly assumes: readonly Assumption[];
   /** The transitions of this step, including eventless ones. */
   readonly taken: readonly NamedTransition[];
+  /** The transitions whose guards were false in this step. */
+  readonly refused: readonly NamedTransition[];
   /** Whether a child's timer has fired on the way to another timer, and the machine has not noticed. */
   readonly isIncidental?: boolean;
   /** With `all`, the promises that the path has abandoned most recently. */

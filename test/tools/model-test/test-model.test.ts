@@ -249,10 +249,13 @@ describe('the world', () => {
   });
 
   it('compares a callback only if the implementation takes its stub', async () => {
-    const machine = create({ invoke: { src: 'listen' } }, { actors: { listen: fromCallback(() => {}) } });
-    await testModel({ machine, start: () => null, read: () => ({}) });
+    const machine = create(
+      { invoke: { src: 'listen' }, on: { ping: {} } },
+      { actors: { listen: fromCallback(() => {}) } },
+    );
+    await testModel({ machine, start: () => null, send() {}, read: () => ({}) });
     await expect(
-      testModel({ machine, start: ({ stubs }) => stubs.listen, read: () => ({}) }),
+      testModel({ machine, start: ({ stubs }) => stubs.listen, send() {}, read: () => ({}) }),
     ).rejects.toThrow('The machine calls "listen"');
   });
 

@@ -52,14 +52,14 @@ const PLACES: Record<string, (own: unknown, other: unknown) => Promise<unknown>>
       start() {},
       read: () => ({ other }),
       expected: () => ({ other: own }),
-      steps: [],
+      steps: [{ kind: 'wait', waitMs: 0 }],
     }),
   input: (own, other) =>
     testModel({
       machine: create({ invoke: { src: 'load', input: () => own } }),
       start: ({ stubs }) => void stubs.load!(other as never),
       read: () => ({}),
-      steps: [],
+      steps: [{ kind: 'wait', waitMs: 0 }],
     }),
   emitted(own, other) {
     const emitting = (value: unknown) => create({ on: { ring: { actions: emit({ type: 'rung', value }) } } });
@@ -132,7 +132,7 @@ describe('the equality', () => {
     const machine = create({ invoke: [{ src: 'load' }, { src: 'load', input: 'a' }] });
     const start = ({ stubs }: { stubs: Record<string, (input: never) => unknown> }) =>
       ['a', 'b'].map((input) => stubs.load!(input as never));
-    await testModel({ machine, start, read: () => ({}), steps: [] });
+    await testModel({ machine, start, read: () => ({}), steps: [{ kind: 'wait', waitMs: 0 }] });
   });
 });
 
@@ -154,7 +154,7 @@ it.for<[string, () => object, (value: never) => unknown]>([
     },
     read: (app) => app,
     expected: ({ context }) => context,
-    steps: [],
+    steps: [{ kind: 'wait', waitMs: 0 }],
   });
   await expect(test).rejects.toThrow('They differ');
   expect(findDifference('the example', example, make())).toBeNull();
