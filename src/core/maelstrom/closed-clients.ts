@@ -32,12 +32,14 @@ export type ClosedClientsOptions = {
 
 export class ClosedClients {
   readonly #options: ClosedClientsOptions;
+  readonly #isClosingWorkload: boolean;
   /** The latest request of each client, and the time until which that client is certainly open. */
-  readonly #latest = new Map<string, { readonly msgId: number; readonly openUntilMs: number }>();
+  readonly #latest = new Map<unknown, { readonly msgId: number; readonly openUntilMs: number }>();
   #init: InitReceived | undefined;
 
   constructor(options: ClosedClientsOptions) {
     this.#options = options;
+    this.#isClosingWorkload = CLOSING_WORKLOADS.some((name) => name === options.workload);
   }
 
   /**
@@ -47,16 +49,16 @@ export class ClosedClients {
   notice(message: Fields, init: InitReceived | undefined): void {
     this.#init = init;
     const { id, src, body } = message;
-    if (!isFields(body) || !isCount(body.msg_id) || body.in_reply_to !== undefined || !this.#isClient(src))
-      return;
+    if (!isFields(body) || !isCount(body.msg_id) || body.in_reply_to !== undefined) return;
     // The request shows the workload, which a protocol need not name. Only the `read` of lin-kv has a key.
     const mayBeClosed =
       isCount(id) && CLOSING_REQUESTS.has(body.type) && !(body.type === 'read' && 'key' in body);
-    const isOfUnknownAge = mayBeClosed && init !== undefined && isFromBeforeRestart(init, message);
+    if (!mayBeClosed && !this.#closesClients) return void this.#latest.delete(src);
+    if (!this.#isClient(src)) return;
+    const isOfUnknownAge = init !== undefined && isFromBeforeRestart(init, message);
     const sentAfterMs = isOfUnknownAge ? Number.NEGATIVE_INFINITY : this.#options.sentAfterMs();
     const openUntilMs = mayBeClosed ? sentAfterMs + REPLY_WITHIN_MS : Number.POSITIVE_INFINITY;
-    if (mayBeClosed || this.#closesClients) this.#latest.set(src, { msgId: body.msg_id, openUntilMs });
-    else this.#latest.delete(src);
+    this.#latest.set(src, { msgId: body.msg_id, openUntilMs });
   }
 
   /** Whether the receiver of this message may be a closed client. */
@@ -70,9 +72,7 @@ export class ClosedClients {
 
   /** Whether the node's workload and its `init` show that clients are closed. */
   get #closesClients(): boolean {
-    return (
-      this.#init?.envelopeId !== undefined && CLOSING_WORKLOADS.includes(this.#options.workload as Workload)
-    );
+    return this.#init?.envelopeId !== undefined && this.#isClosingWorkload;
   }
 
   #isClient(name: unknown): name is string {

@@ -87,6 +87,27 @@ describe('splitting bytes into lines', () => {
     expect(warnings).toEqual(['ignored a line of 3 bytes that is not UTF-8']);
   });
 
+  it('decodes any bytes as a strict TextDecoder does', async () => {
+    const parts = [
+      [0xef, 0xbb, 0xbf],
+      [0xef, 0xbf, 0xbd],
+      [0xed, 0xa0, 0x80],
+      [0xc3, 0xa9],
+      [0xc0],
+      [0xef],
+      [0x61],
+    ];
+    await fc.assert(
+      fc.property(fc.array(fc.constantFrom(...parts), { maxLength: 4 }), sizes, (chosen, cut) => {
+        const bytes = Uint8Array.from(chosen.flat());
+        const { lines } = splitInto(Uint8Array.of(...bytes, 0x0a), cut);
+        const decode = () => new TextDecoder('utf-8', { fatal: true }).decode(bytes);
+        if (lines.length === 0) expect(decode).toThrow();
+        else expect(texts(lines)).toEqual([decode()]);
+      }),
+    );
+  });
+
   it('needs linear time for a huge line in small chunks', () => {
     const { push } = splitter(16 * 1024 * 1024);
     const chunk = Buffer.alloc(256, 0x61);
