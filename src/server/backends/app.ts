@@ -10,7 +10,7 @@ import Fastify, {
 import type { Registry } from 'prom-client';
 import { ERROR } from '../../../machines/error-codes.ts';
 import { RICH_JSON } from '../../client/wire/rich-json.ts';
-import { NamedTimers, pollUntil } from '../../core/platform/clock.ts';
+import { monotonicMs, NamedTimers, pollUntil, yieldToEventLoop } from '../../core/platform/clock.ts';
 import type { Logger } from '../../core/platform/log.ts';
 import type { Timers } from '../../core/runtime/ports.ts';
 import { decodeText } from '../../core/util/utf8.ts';
@@ -169,6 +169,7 @@ export async function openHttp(options: HttpOptions): Promise<HttpServer> {
     );
   });
 
+  const drain = prepareDrain(app, openResponses, limits);
   const isOpen = () => (port === null ? !closing.signal.aborted : app.server.listening);
   const url = await listen(app, host, port).catch((error: Error) => {
     backend.closeStreams();
@@ -183,7 +184,7 @@ export async function openHttp(options: HttpOptions): Promise<HttpServer> {
     async close() {
       closing.abort();
       backend.closeStreams();
-      await (port === null ? app.close() : drain(app, openResponses, limits));
+      await (port === null ? app.close() : drain());
       timers.clearAll();
     },
   };
@@ -232,16 +233,36 @@ async function listen(app: FastifyInstance, host: string, port: number | null): 
   return '';
 }
 
-/** Closes the server gracefully: open requests finish first. */
-async function drain(app: FastifyInstance, openResponses: OpenResponses, limits: Limits): Promise<void> {
-  await pollUntil(async () => (await countConnections(app)) === 0, limits.drainMs);
-  const closed = app.close();
-  // A connection that was just accepted may not have delivered its first request yet, so wait briefly for it.
-  await pollUntil(async () => (await countConnections(app)) === 0, ARRIVAL_MS);
-  // Wait for the requests in flight. Any connection left after that is idle or has a stalled client, so close it.
-  await pollUntil(() => openResponses.count === 0, limits.requestMs);
-  app.server.closeAllConnections();
-  await closed;
+/**
+ * Returns the function that closes the server gracefully. Open requests finish first. While clients are active, it keeps
+ * serving them for a moment, because closing a connection could lose a request that is on its way.
+ */
+function prepareDrain(
+  app: FastifyInstance,
+  openResponses: OpenResponses,
+  limits: Limits,
+): () => Promise<void> {
+  let activeAtMs = Number.NEGATIVE_INFINITY;
+  const noteActivity = () => {
+    activeAtMs = monotonicMs();
+  };
+  app.server.on('connection', noteActivity).on('request', noteActivity);
+  const isUnused = async () => {
+    // Requests may have arrived while this thread was busy.
+    await yieldToEventLoop();
+    if (openResponses.count > 0) noteActivity();
+    return monotonicMs() - activeAtMs >= ARRIVAL_MS || (await countConnections(app)) === 0;
+  };
+  return async () => {
+    await pollUntil(isUnused, limits.drainMs);
+    const closed = app.close();
+    // A connection that was just accepted may not have delivered its first request yet, so wait briefly for it.
+    await pollUntil(isUnused, ARRIVAL_MS);
+    // Wait for the requests in flight. Any connection left after that is idle or has a stalled client, so close it.
+    await pollUntil(() => openResponses.count === 0, limits.requestMs);
+    app.server.closeAllConnections();
+    await closed;
+  };
 }
 
 /** Calls `add` to register the routes, then adds `/openapi.json` to describe them. Returns the lists of routes. */
@@ -311,6 +332,7 @@ function handOver(server: Server | null, request: IncomingMessage, response: Ser
   response.writeHead(status, { ...headers, 'content-type': 'application/json' }).end(JSON.stringify(body));
 }
 
+/** A server is unused if it has had no request and no new connection for this long. */
 const ARRIVAL_MS = 100;
 
 const HEADERS = {

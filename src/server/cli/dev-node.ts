@@ -6,6 +6,7 @@ import { isToken } from '../../core/platform/token.ts';
 import { isUsageError } from '../../core/util/usage.ts';
 import { UNLIMITED } from '../http/authorization.ts';
 import type { HostAndPort } from '../transport/sockets.ts';
+import { loadServer } from './load-server.ts';
 import { serveCommand } from './serve.ts';
 
 /**
@@ -15,6 +16,8 @@ import { serveCommand } from './serve.ts';
 
 /** Marks the child process, and has the token of the console. Its arguments are those of `actorum serve`. */
 export const CHILD = 'ACTORUM_DEV_CHILD';
+/** Marks a child that is started ahead of a save. It loads the server, and then waits for a message. */
+const SPARE = 'ACTORUM_DEV_SPARE';
 
 export type DevCode = {
   readonly types: readonly string[];
@@ -31,14 +34,16 @@ const READY_POLL_MS = 20;
 
 /** The child, as its parent sees it. */
 export class DevNode {
-  readonly loaded: Promise<DevLoadResult>;
   readonly ended: Promise<void>;
   readonly #child: ChildProcess;
+  readonly #isSpare: boolean;
   #hasEnded = false;
   #isStarted = false;
 
-  constructor(args: readonly string[], token: string) {
-    const env = { ...process.env, [CHILD]: token };
+  /** @param isSpare if true, the child reads the user's code only after `load` */
+  constructor(args: readonly string[], token: string, isSpare: boolean) {
+    this.#isSpare = isSpare;
+    const env = { ...process.env, [CHILD]: token, [SPARE]: isSpare ? '1' : undefined };
     this.#child = fork(process.argv[1]!, ['dev', ...args], { env });
     // A message to a process that has just ended fails. `ended` reports that.
     this.#child.on('error', () => {});
@@ -48,13 +53,20 @@ export class DevNode {
         resolve();
       }),
     );
-    this.loaded = this.#next<DevLoadResult>().then(
-      (loaded) => loaded ?? { problem: 'the process exited while loading the code' },
-    );
   }
 
   get pid(): number | undefined {
     return this.#child.pid;
+  }
+
+  get hasEnded(): boolean {
+    return this.#hasEnded;
+  }
+
+  /** Resolves when the child has loaded the user's code. Call it once; for a child that is no spare, at once. */
+  async load(): Promise<DevLoadResult> {
+    if (this.#isSpare) this.#child.send('load');
+    return (await this.#next<DevLoadResult>()) ?? { problem: 'the process exited while loading the code' };
   }
 
   /** Lets the node serve. Resolves with its address when it is ready; with null if it has ended, and has said why. */
@@ -90,8 +102,14 @@ export class DevNode {
 /** The child. Resolves with its exit code. */
 export async function runDevNode(args: readonly string[]): Promise<number> {
   const bearer = `Bearer ${process.env[CHILD]}`;
+  const isSpare = process.env[SPARE] !== undefined;
   delete process.env[CHILD];
+  delete process.env[SPARE];
   process.once('disconnect', () => process.kill(process.pid, 'SIGTERM'));
+  if (isSpare) {
+    const usesPostgres = args.some((arg) => arg.startsWith('--store='));
+    await Promise.all([once(process, 'message'), loadServer({ usesPostgres })]);
+  }
   const tell = (message: DevLoadResult | string) =>
     new Promise((resolve) => process.send?.(message, resolve));
   let isLoaded = false;

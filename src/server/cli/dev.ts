@@ -130,6 +130,8 @@ class Reloader {
   #hasHook = false;
   #files = new Set<string>();
   #current: DevNode | null = null;
+  /** The process for the next save. It has loaded the server already, which is most of a start. */
+  #spare: DevNode | null = null;
   #isStopped = false;
 
   constructor(args: readonly string[], entries: readonly string[], inspector: HostAndPort | null) {
@@ -145,8 +147,8 @@ class Reloader {
    */
   async start(url: string): Promise<DevCode | undefined> {
     this.#url = url;
-    const node = this.#fork();
-    const loaded = await node.loaded;
+    const node = this.#fork(false);
+    const loaded = await node.load();
     if (loaded.problem !== undefined) throw new UsageError(loaded.problem, 'then start again');
     const first = this.#takeOver(node, loaded);
     this.#saves
@@ -154,10 +156,12 @@ class Reloader {
         debounceTime(SETTLE_MS),
         filter(() => !this.#isStopped),
         switchMap(() => this.#load()),
-        concatMap((next) => first.then(() => this.#reload(...next))),
+        concatMap((next) => first.then(() => this.#reload(...next)).then(() => this.#prepareSpare())),
       )
       .subscribe();
-    return (await first) ? loaded : undefined;
+    if (!(await first)) return undefined;
+    this.#prepareSpare();
+    return loaded;
   }
 
   get consoleUrl(): string {
@@ -174,8 +178,8 @@ class Reloader {
     await Promise.all([...this.#nodes].map((node) => node.stop()));
   }
 
-  #fork(): DevNode {
-    const node = new DevNode(this.#args, this.#token);
+  #fork(isSpare: boolean): DevNode {
+    const node = new DevNode(this.#args, this.#token, isSpare);
     this.#nodes.add(node);
     void node.ended.then(() => {
       this.#nodes.delete(node);
@@ -186,12 +190,18 @@ class Reloader {
     return node;
   }
 
+  #prepareSpare(): void {
+    if (!this.#isStopped) this.#spare ??= this.#fork(true);
+  }
+
   /** Loads the code in a new process. A later save ends that, if it still loads. */
   #load(): Observable<readonly [DevNode, DevLoadResult, startMs: number]> {
     return new Observable((subscriber) => {
-      const [node, startMs] = [this.#fork(), monotonicMs()];
+      const node = this.#spare?.hasEnded === false ? this.#spare : this.#fork(false);
+      this.#spare = null;
+      const startMs = monotonicMs();
       let isLoaded = false;
-      void node.loaded.then((loaded) => {
+      void node.load().then((loaded) => {
         isLoaded = true;
         subscriber.next([node, loaded, startMs]);
       });

@@ -14,8 +14,8 @@ import type { Hook } from '../http/authorization.ts';
 import { DEFAULTS, type NodeOptions } from '../options/node-options.ts';
 import { checkOptions, type ServeOptions } from '../options/serve-options.ts';
 import type { Serving, UserCode } from '../start/running-node.ts';
-import { serve } from '../start/serving.ts';
 import { allowExitOnHungDisk } from '../transport/liveness.ts';
+import { loadServer } from './load-server.ts';
 import { readVariables } from './variables.ts';
 
 /** `checkOptions` knows the ranges. */
@@ -276,14 +276,22 @@ export type Supervisor = {
 export async function serveCommand(args: readonly string[], supervisor?: Supervisor): Promise<number> {
   const options = readServeOptions(args, process.env);
   if (options === null) return 0;
-  if (options.actors.length > 0) tuneHeap('actors');
-  else tuneHeap(options.kind === 'raft' && options.etcd !== null ? 'grpc' : 'keys');
   const logger = createLogger(options.logLevel, undefined, options.logFormat);
   const log = supervisor?.filter(logger) ?? logger;
   // Without such files, SIGHUP keeps its default, so that closing a terminal ends the node.
   if (options.credentials.hasFiles) process.on('SIGHUP', () => void options.credentials.reload(log, 'now'));
   allowExitOnHungDisk();
-  const userCode = await openCode(options, log, supervisor);
+  // The executor loads the user's modules while this process loads the server.
+  const opening = openCode(options, log, supervisor);
+  const loading = loadServer({ usesPostgres: options.kind === 'postgres' }).catch(async (error) => {
+    // A running executor would keep this process alive.
+    await (await opening).close();
+    throw error;
+  });
+  const [userCode, { serve }] = await Promise.all([opening, loading]);
+  // V8 rejects cached code after a change of its flags, so this comes after the loading.
+  if (options.actors.length > 0) tuneHeap('actors');
+  else tuneHeap(options.kind === 'raft' && options.etcd !== null ? 'grpc' : 'keys');
   const serving = await serve(options, userCode, log);
   if (serving === null) return 1;
   if (supervisor === undefined) void printWelcome(options, serving, userCode);

@@ -19,7 +19,8 @@ import { ActorTracer } from '../actors/step/actor-monitor.ts';
 import { type Authorize, createHook } from '../http/authorization.ts';
 import { createRemoteHook, createServerCalls } from '../http/executor-calls.ts';
 import type { CommonOptions } from '../options/serve-options.ts';
-import { logNotice, type UserCode } from '../start/running-node.ts';
+import { logNotice } from '../start/log-notice.ts';
+import type { UserCode } from '../start/running-node.ts';
 
 type Limits = Pick<CommonOptions, 'stepTimeoutMs' | 'executorTimeoutMs'> &
   Partial<Pick<CommonOptions, 'onError'>>;

@@ -34,7 +34,7 @@ export type Limits = {
   /** Requests that take longer than this are logged. */
   readonly slowMs: number;
   /**
-   * How long the node keeps serving open connections at shutdown, at most. This gives clients time to receive a
+   * How long the node keeps serving active clients at shutdown, at most. This gives clients time to receive a
    * `Connection: close` header and switch to another node.
    */
   readonly drainMs: number;

@@ -6,8 +6,9 @@ import { checkDirectory } from '../stores/conflict/directory.ts';
 import type { TransportOptions } from '../transport/peer-transport.ts';
 import type { Closers } from './closers.ts';
 import { openDataDirectory, openDiskOf } from './data-directory.ts';
+import { logNotice } from './log-notice.ts';
 import { listMemberNames, openTransport } from './peer-port.ts';
-import { logNotice, openInterface, type Started, type UserCode } from './running-node.ts';
+import { openInterface, type Started, type UserCode } from './running-node.ts';
 import { refuseSecondCluster } from './second-cluster.ts';
 
 /** The conflict store has no elections. It needs the liveness thread only to exit if a disk blocks its event loop. */

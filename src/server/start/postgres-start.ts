@@ -19,7 +19,8 @@ import { formatHostAndPort, readHostAndPort } from '../transport/sockets.ts';
 import { openTcp, type TcpOptions } from '../transport/tcp.ts';
 import { derive } from '../util/live.ts';
 import type { Closers } from './closers.ts';
-import { logFormatRaises, logNotice, openInterface, type Started, type UserCode } from './running-node.ts';
+import { logNotice } from './log-notice.ts';
+import { logFormatRaises, openInterface, type Started, type UserCode } from './running-node.ts';
 
 /** How long a worker keeps serving after it has left the cluster, to give the other workers time to notice. */
 const LINGER_MS = 100;

@@ -25,8 +25,9 @@ import { type Invitation, readSavedInvitation } from '../stores/saved-invitation
 import { formatHostAndPort } from '../transport/sockets.ts';
 import type { Closers } from './closers.ts';
 import { openDataDirectory, openDiskOf } from './data-directory.ts';
+import { logNotice } from './log-notice.ts';
 import { listMemberNames, openTransport } from './peer-port.ts';
-import { logNotice, openInterface, type SharedByPorts, type Started, type UserCode } from './running-node.ts';
+import { openInterface, type SharedByPorts, type Started, type UserCode } from './running-node.ts';
 import {
   guardBootstrap,
   hasInitialMembers,

@@ -2,10 +2,8 @@ import type { Observable } from 'rxjs';
 import type { Logger } from '../../core/platform/log.ts';
 import { UsageError } from '../../core/util/usage.ts';
 import type { ClusterFormat } from '../../core/wire/format.ts';
-import type { Notice } from '../../core/wire/notice.ts';
 import type { Executor } from '../actors/executor/executor.ts';
 import type { ActorTypes } from '../actors/model/actor-types.ts';
-import { splitName } from '../actors/model/record.ts';
 import { type HttpOptions, type HttpServer, openHttp } from '../backends/app.ts';
 import { createHook, type Hook } from '../http/authorization.ts';
 import type { OpenBackend } from '../http/route-context.ts';
@@ -72,20 +70,6 @@ export function openInterface(
       );
     },
   );
-}
-
-/** The kinds of notices that are logged at the level `info`. All others are logged as warnings. */
-const INFORMATIVE: ReadonlySet<Notice['kind']> = new Set([
-  'log restored',
-  'actor log',
-  'catching up',
-  'disk free',
-]);
-
-export function logNotice(log: Logger, { kind, text, actor }: Notice): void {
-  const [type, id] = actor === undefined ? [] : splitName(actor);
-  const fields = type === undefined ? {} : { type, id: id! };
-  (INFORMATIVE.has(kind) ? log.info : log.warn)(text, fields);
 }
 
 export function logFormatRaises(log: Logger, { raises }: ClusterFormat): void {

@@ -121,14 +121,16 @@ describe('watching keys', () => {
   it('ends its streams when it closes, and opens no more', async () => {
     server = await startServer({ limits: { drainMs: 60_000 } });
     const watcher = await watch('/kv/a');
-    // The node listens for as long as a client has a connection.
-    const idle = connect(Number(new URL(server.url).port), '127.0.0.1');
-    await once(idle.resume(), 'connect');
-    await fetch(`${server.url}/health`, { headers: { connection: 'close' } });
+    // The node listens for as long as a request is open.
+    const sender = connect(Number(new URL(server.url).port), '127.0.0.1');
+    sender.write(
+      'PUT /kv/b HTTP/1.1\r\nhost: localhost\r\ncontent-length: 1\r\nexpect: 100-continue\r\n\r\n',
+    );
+    await once(sender, 'data');
     const closed = server.close();
     expect((await watch('/kv/a')).status).toBe(503);
     await watcher.ended;
-    idle.destroy();
+    sender.destroy();
     await closed;
   });
 

@@ -1,3 +1,5 @@
+import { once } from 'node:events';
+import { connect } from 'node:net';
 import { afterEach, describe, expect, it } from 'vitest';
 import { createLogger } from '../../../src/core/platform/log.ts';
 import { RequestLog } from '../../../src/server/http/request-log.ts';
@@ -98,6 +100,17 @@ describe('the HTTP interface for operators', () => {
     log.add(request, reply, 503, 'there is no leader');
     expect(logged).toHaveLength(12);
     expect(logged[10]).toContain('40 more requests');
+  });
+
+  it('does not wait for idle connections when it closes', async () => {
+    // The test would time out before this limit.
+    server = await startServer({ limits: { drainMs: 2 ** 30 } });
+    const [silent, used] = [0, 1].map(() => connect(Number(new URL(server.url).port), '127.0.0.1'));
+    used!.write('GET /health HTTP/1.1\r\nhost: localhost\r\n\r\n');
+    await once(used!, 'data');
+    const ended = Promise.all([silent!, used!].map((socket) => once(socket.resume(), 'close')));
+    await server.close();
+    expect(await ended).toEqual([[false], [false]]);
   });
 
   it('finishes the requests in flight when it closes, and is not ready meanwhile', async () => {

@@ -16,7 +16,7 @@ import { createHook } from '../../http/authorization.ts';
 import { createServerCalls } from '../../http/executor-calls.ts';
 import type { OpenBackend } from '../../http/route-context.ts';
 import type { RaftOptions } from '../../options/serve-options.ts';
-import { logNotice } from '../../start/running-node.ts';
+import { logNotice } from '../../start/log-notice.ts';
 import { NetworkNode } from '../../stores/raft/network-node.ts';
 import { NO_PEERS } from '../../transport/peer-transport.ts';
 import { findOrigin, openMachineClock } from './test-clock.ts';
