@@ -10,6 +10,7 @@ const FIRST_RETRY_MS = 500;
 const LAST_RETRY_MS = 4000;
 
 type Link = { neighbor: string; unacknowledged: Json[] };
+/** `messages` is sorted, so that a search need not visit all earlier messages. */
 type Context = { messages: Json[]; unsent: Json[]; links: Link[]; retryMs: number };
 type Message = { type: 'gossip'; messages: Json[] } | { type: 'gossip_ok'; messages: Json[] };
 
@@ -23,14 +24,36 @@ function without(messages: Json[], others: Json[]): Json[] {
   return messages.filter((message) => !excluded.has(toKey(message)));
 }
 
+/** Numbers come first. */
+function compare(a: Json, b: Json): number {
+  const [first, second] = [toKey(a), toKey(b)];
+  if (typeof first !== typeof second) return typeof first === 'number' ? -1 : 1;
+  return first < second ? -1 : Number(first > second);
+}
+
+/** Finds a message's place by binary search. */
+function findPlace(messages: Json[], message: Json): number {
+  let [low, high] = [0, messages.length];
+  while (low < high) {
+    const middle = Math.floor((low + high) / 2);
+    if (compare(messages[middle]!, message) < 0) low = middle + 1;
+    else high = middle;
+  }
+  return low;
+}
+
 /** Keeps the messages that are new, and queues them for all neighbors except their sender. */
-function learn({ messages, unsent, links }: Context, received: Json[], src: string) {
-  // For numbers, a search is much cheaper than a `Set` of all earlier messages.
-  const fresh = received.every(Number.isFinite)
-    ? received.filter((message) => !messages.includes(message))
-    : without(received, messages);
+function learn({ messages: known, unsent, links }: Context, received: Json[], src: string) {
+  const messages = [...known];
+  const fresh: Json[] = [];
+  for (const message of received) {
+    const place = findPlace(messages, message);
+    if (place < messages.length && compare(messages[place]!, message) === 0) continue;
+    messages.splice(place, 0, message);
+    fresh.push(message);
+  }
   return {
-    messages: messages.concat(fresh),
+    messages,
     unsent: links.some((link) => link.neighbor !== src) ? unsent.concat(fresh) : unsent,
     links: links.map((link) =>
       link.neighbor === src ? link : { ...link, unacknowledged: link.unacknowledged.concat(fresh) },
@@ -72,11 +95,11 @@ const node = setup({
   context: ({ input: { id, nodes, stored } }) => {
     const neighbors = id === nodes[0] ? nodes.slice(1) : nodes.slice(0, 1);
     return {
-      messages: [],
       unsent: [],
       retryMs: FIRST_RETRY_MS,
       links: neighbors.map((neighbor) => ({ neighbor, unacknowledged: [] })),
       ...stored,
+      messages: (stored.messages ?? []).toSorted(compare),
     };
   },
   on: {

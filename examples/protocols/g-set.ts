@@ -10,21 +10,29 @@ import { assign, setup } from 'xstate';
 type Context = { peers: string[]; elements: Json[] };
 type Message = { type: 'gossip'; elements: Json[] };
 
-function union(ours: Json[], theirs: Json[]): Json[] {
-  const texts = new Set([...ours, ...theirs].map((element) => JSON.stringify(element)));
-  return [...texts].sort().map((text) => JSON.parse(text));
-}
-
-/** Finds the element's place by binary search. */
-function insert(elements: Json[], element: Json): Json[] {
-  const text = JSON.stringify(element);
+/** Finds the place of an element's JSON by binary search. */
+function findPlace(elements: Json[], text: string): number {
   let [low, high] = [0, elements.length];
   while (low < high) {
     const middle = Math.floor((low + high) / 2);
     if (JSON.stringify(elements[middle]) < text) low = middle + 1;
     else high = middle;
   }
-  return JSON.stringify(elements[low]) === text ? elements : elements.toSpliced(low, 0, element);
+  return low;
+}
+
+function union(ours: Json[], theirs: Json[]): Json[] {
+  const all = [...ours];
+  let place = -1;
+  for (const element of theirs) {
+    const text = JSON.stringify(element);
+    // A peer's set is sorted, too, so most of its elements need no search.
+    place += 1;
+    if (JSON.stringify(all[place]) === text) continue;
+    place = findPlace(all, text);
+    if (JSON.stringify(all[place]) !== text) all.splice(place, 0, element);
+  }
+  return all.length === ours.length ? ours : all;
 }
 
 const node = setup({
@@ -45,7 +53,7 @@ const node = setup({
   on: {
     add: {
       actions: [
-        assign({ elements: ({ context, event }) => insert(context.elements, event.element) }),
+        assign({ elements: ({ context, event }) => union(context.elements, [event.element]) }),
         reply({ type: 'add_ok' }),
       ],
     },
