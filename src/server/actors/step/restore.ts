@@ -26,6 +26,7 @@ import { findRowSpelling } from '../model/spelling.ts';
 import { createThrowingStub, describeError, Unstorable } from '../model/values.ts';
 import type { Actor, ChartInvocation, ChartState, Slots } from '../model/xstate.ts';
 import * as xstate from '../model/xstate.ts';
+import { keepInstances } from './kept-instances.ts';
 import type { LiveActor, StoredChildren } from './live-actor.ts';
 import { formatDeclaration } from './matching.ts';
 import { findAddedSystemId, matchMachine, renameTargets } from './upgrade.ts';
@@ -267,7 +268,11 @@ class Loader implements StoredChildren {
       current = migrate(record.value, data.context);
       this.hasChanged = true;
     }
+    const { context: oldContext } = current;
     if (replacement !== undefined) current = { ...current, ...replacement };
+    // A context that was not migrated may have classes where the current code expects plain data.
+    if (replacement?.context !== undefined && (!isOutdated || replacement.value === undefined))
+      current = { ...current, context: keepInstances(live.types.codec, live, oldContext, current.context) };
     const isStateReplaced = replacement?.value !== undefined;
     const resolved = resolveOrExplain(
       machine,
