@@ -2,9 +2,10 @@ import { useState } from 'preact/hooks';
 import { Drawing, Zoom } from '../../tools/ui/inspect/page/chart.tsx';
 import { Fields } from '../../tools/ui/inspect/page/context.tsx';
 import { useKeys } from '../../tools/ui/inspect/page/playback-buttons.tsx';
-import { actorPathOf, type Refused, RICH, request, useAction, usePolled } from './api.ts';
+import { actorPathOf, type Refused, RICH, request, usePolled } from './api.ts';
+import { change, useAction } from './changes.ts';
 import { ageText, localTimeText } from './clock.ts';
-import { Create, Replace, Send } from './forms.tsx';
+import { Create, Replace, Send, type Target } from './forms.tsx';
 import { fieldsOf } from './history.ts';
 import { inlineTypeTags } from './kinds.ts';
 import {
@@ -19,11 +20,11 @@ import {
   useDrawing,
 } from './parts.tsx';
 import { actorLink, listLink } from './places.ts';
-import type { ActorResponse, Chart, DeadLetterFields } from './responses.ts';
+import type { ActorResponse, Chart, Charts, DeadLetterFields } from './responses.ts';
 import { type ShownStep, Steps, withLaterSteps } from './steps.tsx';
 import { DeadLetters, Work } from './work.tsx';
 
-type ActorProps = { readonly chart: Chart; readonly id: string; readonly files: readonly string[] };
+type ActorProps = { readonly chart: Chart; readonly id: string; readonly node: Charts };
 /** The actor is null if it does not exist. */
 type Loaded = {
   readonly actor: ActorResponse | null;
@@ -54,11 +55,10 @@ async function load(path: string, signal: AbortSignal, before: Loaded | undefine
 }
 
 /** One actor: its chart, its context, what it waits for, and its history. */
-export function ActorScreen({ chart, id, files }: ActorProps) {
+export function ActorScreen({ chart, id, node }: ActorProps) {
   const { type } = chart;
-  const { value, error } = usePolled<Loaded>(id, async (signal, before) =>
-    load(actorPathOf(type, id), signal, before),
-  );
+  const target = { path: actorPathOf(type, id), name: `${type} ${id}` };
+  const { value, error } = usePolled<Loaded>(id, async (signal, before) => load(target.path, signal, before));
   const { drawn, problem } = useDrawing(chart, false);
   const [zoom, setZoom] = useState(1);
   /** The index of the step that is shown; null for the present. */
@@ -81,9 +81,9 @@ export function ActorScreen({ chart, id, files }: ActorProps) {
     past < 0 || step === undefined ? null : <span class="tag past">at {localTimeText(step.time)}</span>;
   return (
     <>
-      <Heading type={type} id={id} actor={actor} />
+      <Heading type={type} id={id} target={target} actor={actor} />
       <Problem text={error?.status === 0 ? undefined : error?.message} />
-      {actor ? <Failure path={actorPathOf(type, id)} actor={actor} /> : null}
+      {actor ? <Failure target={target} actor={actor} /> : null}
       <div class="columns actor-columns">
         <div>
           <Sheet
@@ -105,9 +105,9 @@ export function ActorScreen({ chart, id, files }: ActorProps) {
         </div>
         <div class="side">
           {actor ? (
-            <Steps {...{ chart, id, files, steps, place, move, choose }} problem={value?.problem} />
+            <Steps {...{ chart, id, node, steps, place, move, choose }} problem={value?.problem} />
           ) : null}
-          <DeadLetters path={actorPathOf(type, id)} letters={actor ?? value?.absent ?? {}} />
+          <DeadLetters target={target} letters={actor ?? value?.absent ?? {}} />
           {shown ? (
             <Sheet title="Context" name="context" tools={when}>
               <Fields
@@ -121,18 +121,14 @@ export function ActorScreen({ chart, id, files }: ActorProps) {
               <Fields fields={fieldsOf(shown.output)} changed={[]} />
             </Sheet>
           ) : null}
-          {actor ? <Work path={actorPathOf(type, id)} actor={actor} /> : null}
+          {actor ? <Work target={target} actor={actor} /> : null}
         </div>
         <div>
           {actor === null || actor?.status === 'active' ? (
-            <Send
-              path={actorPathOf(type, id)}
-              accepts={actor?.accepts ?? drawn?.model.events ?? []}
-              steps={steps}
-            />
+            <Send target={target} accepts={actor?.accepts ?? drawn?.model.events ?? []} steps={steps} />
           ) : null}
-          {actor === null ? <Create path={actorPathOf(type, id)} id={id} /> : null}
-          {actor && !actor.incompatible ? <Replace path={actorPathOf(type, id)} actor={actor} /> : null}
+          {actor === null ? <Create target={target} id={id} /> : null}
+          {actor && !actor.incompatible ? <Replace target={target} actor={actor} /> : null}
         </div>
       </div>
     </>
@@ -140,7 +136,7 @@ export function ActorScreen({ chart, id, files }: ActorProps) {
 }
 
 /** Why an actor is suspended or incompatible. For an incompatible one, the repair follows at once. */
-function Failure({ path, actor }: { readonly path: string; readonly actor: ActorResponse }) {
+function Failure({ target, actor }: { readonly target: Target; readonly actor: ActorResponse }) {
   const { error, incompatible } = actor;
   if (error === null) return null;
   return (
@@ -159,7 +155,7 @@ function Failure({ path, actor }: { readonly path: string; readonly actor: Actor
           </details>
         )}
       </div>
-      {incompatible ? <Replace path={path} actor={actor} /> : null}
+      {incompatible ? <Replace target={target} actor={actor} /> : null}
     </>
   );
 }
@@ -167,23 +163,26 @@ function Failure({ path, actor }: { readonly path: string; readonly actor: Actor
 type HeadingProps = {
   readonly type: string;
   readonly id: string;
+  readonly target: Target;
   readonly actor: ActorResponse | null | undefined;
 };
 
-function Heading({ type, id, actor }: HeadingProps) {
+function Heading({ type, id, target, actor }: HeadingProps) {
   const action = useAction();
   const repair = (name: string, text: string, look = '') => (
     <ChangeButton
       class={look}
       disabled={action.isBusy}
-      onClick={() => action.run(({ change }) => change('POST', `${actorPathOf(type, id)}/${name}`, '{}'))}
+      onClick={() =>
+        action.run(() => change(`${text} ${target.name}`, 'POST', `${target.path}/${name}`, '{}'))
+      }
     >
       {text}
     </ChangeButton>
   );
   const remove = () => {
     if (confirm(`Delete ${type} ${id} and its history? This cannot be undone.`))
-      void action.run(({ change }) => change('DELETE', actorPathOf(type, id)));
+      void action.run(() => change(`Delete ${target.name}`, 'DELETE', target.path));
   };
   return (
     <>

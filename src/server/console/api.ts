@@ -1,8 +1,6 @@
-import { useEffect, useRef, useState } from 'preact/hooks';
+import { useEffect, useState } from 'preact/hooks';
 import { BehaviorSubject, EMPTY, fromEvent, merge, repeat, Subject, startWith, switchMap } from 'rxjs';
-import type { Json } from '../../../machines/json.ts';
-import { fromJson, parseJson } from '../../../machines/parse-json.ts';
-import { randomBits } from '../../client/platform.ts';
+import { parseJson } from '../../../machines/parse-json.ts';
 import { RICH_JSON } from '../../client/wire/rich-json.ts';
 import { abortable, aborts } from '../../core/util/abort.ts';
 import { messageOf } from '../../core/util/format.ts';
@@ -23,11 +21,14 @@ export class Refused extends Error {
   /** 0 without a response. */
   readonly status: number;
   readonly body: object;
+  /** The request was a change, and its outcome is unknown. */
+  readonly mayBeApplied: boolean;
 
-  constructor(status: number, text: string, body: object = {}) {
+  constructor(status: number, text: string, body: object = {}, mayBeApplied = false) {
     super(text);
     this.status = status;
     this.body = body;
+    this.mayBeApplied = mayBeApplied;
   }
 }
 
@@ -65,78 +66,34 @@ export async function request<T>(path: string, options?: Options): Promise<T> {
   return (await requestWithStatus<T>(path, options)).body;
 }
 
-async function requestWithStatus<T>(
+export async function requestWithStatus<T>(
   path: string,
   { signal, ...options }: Options = {},
 ): Promise<{ readonly status: number; readonly body: T }> {
-  const outcome = options.method === undefined ? '' : '; the change may have been applied';
+  const isChange = options.method !== undefined;
   const controller = new AbortController();
   const ending = merge(aborts(signal), silences(responses)).subscribe(() => controller.abort());
   const [response, text] = await open(path, { ...options, signal: controller.signal })
     .then(async (opened) => [opened, await opened.text()] as const)
     .catch(() => {
-      throw new Refused(0, `the node is not responding${outcome}`);
+      throw new Refused(0, 'the node is not responding', {}, isChange);
     })
     .finally(() => ending.unsubscribe());
   responses.next();
   // Only after a response, because a new read would wait for a silent node from the start.
-  if (options.method !== undefined) changes.next();
+  if (isChange) changes.next();
   setClock(response.headers.get('date'));
   if (path === 'charts')
     codeProblem.next(decodeURIComponent(response.headers.get('actorum-problem') ?? '') || null);
-  const body = (parseJson(text) ?? null) as (T & { readonly text?: unknown }) | null;
+  const body = (parseJson(text) ?? null) as
+    | (T & { readonly text?: unknown; readonly applied?: unknown })
+    | null;
   if (response.ok && body !== null) return { status: response.status, body };
   // A response without a text is not the node's, but that of a proxy.
-  const problem =
-    body?.text ?? `the response has the status ${response.status}${response.status < 500 ? '' : outcome}`;
-  throw new Refused(response.status, String(problem), body ?? {});
-}
-
-/** Returns the idempotency key of a request. Equal requests get the same one. */
-type KeyOf = (...request: readonly unknown[]) => { readonly 'idempotency-key': string };
-
-function change<T>(keyOf: KeyOf, method: string, path: string, body?: string, ifIndex?: number): Promise<T> {
-  const headers = {
-    ...keyOf(method, path, body),
-    ...(ifIndex !== undefined && { 'if-match': `"${ifIndex}"` }),
-    ...(body !== undefined && { 'content-type': RICH_JSON }),
-  };
-  const content = body === undefined ? {} : { body };
-  return request<T>(path, { method, headers, ...content });
-}
-
-/** What the user has seen of a key. A change replaces only this. */
-export type SeenKey = {
-  readonly chart: string;
-  readonly versions: readonly { readonly value: Json; readonly index?: number | undefined }[];
-  readonly context?: string | undefined;
-  readonly lease?: string | undefined;
-};
-
-export type ChangedKey = {
-  /** The key as the change has left it, without the siblings that the user has not seen. */
-  readonly result: SeenKey;
-  /** The conflict store has kept the change, but no majority has confirmed it. */
-  readonly underReplicated: boolean;
-};
-
-function changeKey(keyOf: KeyOf, key: string, seen: SeenKey, body?: string): Promise<ChangedKey> {
-  const method = body === undefined ? 'DELETE' : 'PUT';
-  const [version] = seen.versions;
-  // The conflict store has no idempotency keys.
-  const headers: Record<string, string> = seen.chart === 'linear-register' ? keyOf(key, body) : {};
-  if (seen.context !== undefined) headers['actorum-context'] = seen.context;
-  else if (version?.index !== undefined) headers['if-match'] = `"${version.index}"`;
-  else if (seen.chart === 'linear-register') headers['if-none-match'] = '*';
-  const content = body === undefined ? {} : { body };
-  const lease = method === 'PUT' ? seen.lease : undefined;
-  const path = `kv/${encoded(key)}${lease === undefined ? '' : `?lease=${lease}`}`;
-  return requestWithStatus<{ context?: string; index?: number }>(path, { method, headers, ...content }).then(
-    ({ status, body: { context, index } }) => {
-      const versions = body === undefined ? [] : [{ value: fromJson(body) as Json, index }];
-      return { result: { chart: seen.chart, versions, context, lease }, underReplicated: status === 202 };
-    },
-  );
+  const problem = body?.text ?? `the response has the status ${response.status}`;
+  const isUnknown =
+    body?.applied === undefined ? response.ok || response.status >= 500 : body.applied !== false;
+  throw new Refused(response.status, String(problem), body ?? {}, isChange && isUnknown);
 }
 
 export function actorPathOf(type: string, id: string): string {
@@ -189,84 +146,4 @@ export function usePolled<T>(
 /** Polls one path. */
 export function useResponse<T>(path: string, pollMs?: number): Polled<T> {
   return usePolled(path, (signal) => request<T>(path, { signal }), pollMs);
-}
-
-/** What an action can do. */
-export type ActionTools = {
-  /** Shows a note on the progress or the result. */
-  tell(note: string): void;
-  /**
-   * Sends a change.
-   * @param body JSON, which may have `$types`
-   * @param ifIndex only if this is still the latest step of the actor
-   */
-  change<T>(method: string, path: string, body?: string, ifIndex?: number): Promise<T>;
-  /**
-   * Writes or deletes a key. Except in mode lww, it replaces only the versions that the user has `seen`. A write keeps
-   * the lease.
-   * @param body the value as JSON; without it, the key is deleted
-   */
-  changeKey(key: string, seen: SeenKey, body?: string): Promise<ChangedKey>;
-};
-
-/** Emits when any action of the page begins. */
-const beginnings = new Subject<void>();
-
-/**
- * Runs one action at a time, and keeps the text of its outcome. Until an action succeeds, a repeated change has the same
- * idempotency key, so it is applied only once.
- */
-export function useAction() {
-  const [state, setState] = useState<{
-    isBusy?: true;
-    problem?: string;
-    note?: string;
-    isConflict?: boolean;
-  }>({});
-  // The state disables a button only at the next render.
-  const isRunning = useRef(false);
-  const keys = useRef(new Map<string, string>()).current;
-  const keyOf: KeyOf = (...parts) => {
-    const name = JSON.stringify(parts);
-    const key = keys.getOrInsertComputed(
-      name,
-      () => `console.${Array.from({ length: 4 }, () => randomBits().toString(36)).join('.')}`,
-    );
-    return { 'idempotency-key': key };
-  };
-  useEffect(() => {
-    // The user's next action, in any form, settles a conflict.
-    const subscription = beginnings.subscribe(() => setState((now) => (now.isConflict ? {} : now)));
-    return () => subscription.unsubscribe();
-  }, []);
-  /** @param conflict the text for a change that was based on an outdated state; it says what to do */
-  const run = async (act: (tools: ActionTools) => Promise<unknown>, conflict?: string) => {
-    if (isRunning.current) return;
-    isRunning.current = true;
-    let note = {};
-    beginnings.next();
-    setState({ isBusy: true });
-    try {
-      await act({
-        tell(text) {
-          note = { note: text };
-          setState({ isBusy: true, ...note });
-        },
-        change: (...given) => change(keyOf, ...given),
-        changeKey: (...given) => changeKey(keyOf, ...given),
-      });
-      keys.clear();
-      setState(note);
-    } catch (error) {
-      const isConflict = error instanceof Refused && error.status === 412;
-      setState({ problem: (isConflict && conflict) || messageOf(error), isConflict });
-    }
-    isRunning.current = false;
-  };
-  return {
-    ...state,
-    isBusy: state.isBusy === true,
-    run,
-    dismiss: () => setState(({ problem: _, ...rest }) => rest),
-  };
 }

@@ -2,14 +2,19 @@ import { counted } from '../../core/util/format.ts';
 
 /** Shortens texts that are shown side by side, so that different ones still look different. */
 
-export type ExcerptPart = { readonly text: string; readonly kind: 'same' | 'different' | 'gap' };
+/** A gap stands for characters that are left out. */
+export type ExcerptPart = {
+  readonly text: string;
+  readonly kind: 'same' | 'different' | 'gap' | 'different-gap';
+};
 
 /** So many characters are shown on each side of a difference. */
 const CONTEXT = 60;
 
 /**
  * Returns the parts of each text. The first and the last character in which it differs from another are marked. A text
- * of more than `most` characters keeps only its start and the surroundings of these characters.
+ * of more than `most` characters keeps only its start and the surroundings of these characters. Each gap says
+ * whether it hides more differences.
  */
 export function excerptsOf(texts: readonly string[], most: number): readonly (readonly ExcerptPart[])[] {
   // Any two texts first differ at a position at which two neighbours in the sorted list do.
@@ -22,6 +27,7 @@ export function excerptsOf(texts: readonly string[], most: number): readonly (re
       text,
       [...inside].sort((a, b) => a - b),
       most,
+      sorted,
     );
   });
 }
@@ -35,14 +41,30 @@ function findDifference(a: string, b: string): { readonly start: number; readonl
   return { start, end };
 }
 
-function excerptOf(text: string, marks: readonly number[], most: number): readonly ExcerptPart[] {
+/** Whether all texts have a part of one of them, at the same distance from their start or from their end. */
+function isCommon(texts: readonly string[], text: string, from: number, to: number): boolean {
+  const part = text.slice(from, to);
+  return texts.every(
+    (other) => other.startsWith(part, from) || other.endsWith(part, other.length - text.length + to),
+  );
+}
+
+function excerptOf(
+  text: string,
+  marks: readonly number[],
+  most: number,
+  texts: readonly string[],
+): readonly ExcerptPart[] {
   const parts: ExcerptPart[] = [];
   const addSame = (from: number, to: number, head: number, tail: number) => {
     const [cut, resume] = [startOfCharacter(text, from + head), startOfCharacter(text, to - tail)];
     if (text.length <= most || resume <= cut) return parts.push({ text: text.slice(from, to), kind: 'same' });
+    const length = counted(resume - cut, 'character');
     return parts.push(
       { text: text.slice(from, cut), kind: 'same' },
-      { text: ` … ${counted(resume - cut, 'character')} … `, kind: 'gap' },
+      isCommon(texts, text, cut, resume)
+        ? { text: ` … ${length} … `, kind: 'gap' }
+        : { text: ` … ${length} with differences … `, kind: 'different-gap' },
       { text: text.slice(resume, to), kind: 'same' },
     );
   };

@@ -2,7 +2,7 @@ import type { ComponentChildren } from 'preact';
 import { useState } from 'preact/hooks';
 import { fromJson } from '../../../machines/parse-json.ts';
 import { messageOf } from '../../core/util/format.ts';
-import { type ActionTools, useAction } from './api.ts';
+import { change, isUnsettled, useAction } from './changes.ts';
 import { localTimeText, nowMs } from './clock.ts';
 import { isSameText } from './history.ts';
 import { parseTyped, toBody } from './kinds.ts';
@@ -11,6 +11,9 @@ import type { ActorResponse, SentStep } from './responses.ts';
 
 /** The forms that change an actor. */
 
+/** An actor: the path of its requests, and its type and id for people. */
+export type Target = { readonly path: string; readonly name: string };
+
 type FormProps = {
   readonly label: string;
   readonly verb: string;
@@ -18,13 +21,16 @@ type FormProps = {
   readonly placeholder?: string;
   readonly setText: (text: string) => void;
   /** Gets the text as it was typed, if it is JSON. Returns a confirmation. */
-  readonly submit: (text: string, tools: ActionTools) => Promise<string>;
+  readonly submit: (text: string) => Promise<string>;
+  /** Empties the form after a success, and after an unknown outcome, which must be retried and not submitted anew. */
+  readonly reset: () => void;
   /** What to do if another client has changed the data meanwhile. */
   readonly conflict?: string;
   readonly children?: ComponentChildren;
 };
 
-export function JsonForm({ label, verb, text, placeholder, setText, submit, conflict, children }: FormProps) {
+export function JsonForm(props: FormProps) {
+  const { label, verb, text, placeholder, setText, submit, reset, conflict, children } = props;
   const action = useAction();
   const checkText = () => {
     try {
@@ -38,9 +44,15 @@ export function JsonForm({ label, verb, text, placeholder, setText, submit, conf
       class="form"
       onSubmit={(event) => {
         event.preventDefault();
-        void action.run(async (tools) => {
+        void action.run(async (tell) => {
           checkText();
-          tools.tell(await submit(text, tools));
+          try {
+            tell(await submit(text));
+            reset();
+          } catch (error) {
+            if (isUnsettled(error)) reset();
+            throw error;
+          }
         }, conflict);
       }}
     >
@@ -70,25 +82,28 @@ export function JsonForm({ label, verb, text, placeholder, setText, submit, conf
 }
 
 type SendProps = {
-  readonly path: string;
+  readonly target: Target;
   readonly accepts: readonly string[];
   readonly steps: readonly SentStep[];
 };
 
-export function Send({ path, accepts, steps }: SendProps) {
+export function Send({ target: { path, name }, accepts, steps }: SendProps) {
   // The form begins empty, so that one click cannot send an event that the user has not chosen.
   const [draft, setDraft] = useState({ text: '' });
   const setText = (text: string) => setDraft({ text });
   // The latest event of a type shows which fields it needs.
   const example = (type: string) =>
     JSON.stringify(steps.findLast(({ event }) => event.type === type)?.event ?? { type });
-  const send = async (typed: string, { change }: ActionTools) => {
-    await change('POST', path, toBody(typed));
-    // Meanwhile, the user may have chosen the next event, even an equal one.
-    setDraft((current) => (current === draft ? { text: '' } : current));
-    const { type, event } = fromJson(typed) as { type?: string; event?: { type: string } };
-    return `Sent ${type ?? event?.type} at ${localTimeText(nowMs())}.`;
+  const send = async (typed: string) => {
+    const { event, type = event?.type } = (fromJson(typed) ?? {}) as {
+      type?: string;
+      event?: { type: string };
+    };
+    await change(`Send ${type} to ${name}`, 'POST', path, toBody(typed));
+    return `Sent ${type} at ${localTimeText(nowMs())}.`;
   };
+  // Meanwhile, the user may have chosen the next event, even an equal one.
+  const reset = () => setDraft((current) => (current === draft ? { text: '' } : current));
   return (
     <Sheet title="Send an event">
       <JsonForm
@@ -98,6 +113,7 @@ export function Send({ path, accepts, steps }: SendProps) {
         placeholder='Choose an event, or write {"type": …}'
         setText={setText}
         submit={send}
+        reset={reset}
       >
         <div class="row">
           {accepts.length === 0 ? <i>The current state does not accept any events.</i> : null}
@@ -112,7 +128,7 @@ export function Send({ path, accepts, steps }: SendProps) {
   );
 }
 
-export function Create({ path, id }: { readonly path: string; readonly id: string }) {
+export function Create({ target: { path, name }, id }: { readonly target: Target; readonly id: string }) {
   const [text, setText] = useState(JSON.stringify({ id }));
   return (
     <Sheet title="Or create it with an input">
@@ -121,15 +137,16 @@ export function Create({ path, id }: { readonly path: string; readonly id: strin
         verb="Create"
         text={text}
         setText={setText}
-        submit={(input, { change }) =>
-          change('PUT', path, toBody(`{"input":${input}}`)).then(() => 'Created.')
+        submit={(input) =>
+          change(`Create ${name}`, 'PUT', path, toBody(`{"input":${input}}`)).then(() => 'Created.')
         }
+        reset={() => setText('')}
       />
     </Sheet>
   );
 }
 
-export function Replace({ path, actor }: { readonly path: string; readonly actor: ActorResponse }) {
+export function Replace({ target, actor }: { readonly target: Target; readonly actor: ActorResponse }) {
   /** The actor as it was when the form was opened. A later change of its state must not be overwritten. */
   const [base, setBase] = useState<ActorResponse | null>(null);
   const [text, setText] = useState('');
@@ -139,9 +156,8 @@ export function Replace({ path, actor }: { readonly path: string; readonly actor
       JSON.stringify({ value: actor.value, context: actor.redacted ? undefined : actor.context }, null, 2),
     );
   };
-  const submit = async (typed: string, { change }: ActionTools) => {
+  const submit = async (typed: string) => {
     const { value, print } = parseTyped(typed);
-    // JSON lacks refs and classes. So a context that was not edited is not sent.
     const edited = Object.entries(value ?? {}).filter(
       ([name, part]) => print(part) !== JSON.stringify(base?.[name as keyof ActorResponse]),
     );
@@ -150,8 +166,8 @@ export function Replace({ path, actor }: { readonly path: string; readonly actor
     // A step such as a pause leaves the state as it was.
     const isCurrent = isSameText([actor.value, actor.context], [base?.value, base?.context]);
     const body = toBody(print(Object.fromEntries(edited)));
-    await change('POST', `${path}/replace`, body, isCurrent ? actor.index : base?.index);
-    setBase(null);
+    const index = isCurrent ? actor.index : base?.index;
+    await change(`Replace the state of ${target.name}`, 'POST', `${target.path}/replace`, body, index);
     return 'Replaced.';
   };
   const tools = <ChangeButton onClick={toggle}>{base === null ? 'Edit…' : 'Cancel'}</ChangeButton>;
@@ -164,13 +180,14 @@ export function Replace({ path, actor }: { readonly path: string; readonly actor
           text={text}
           setText={setText}
           submit={submit}
+          reset={() => setBase(null)}
           conflict="The actor has changed since you opened this form, so nothing was replaced. Press Cancel, and then Edit… to start from its new state."
         >
           <i>
             No actions run.{' '}
             {base.redacted
               ? 'Parts of this actor are hidden from you, so you can replace only its value.'
-              : 'An edited context keeps its tagged dates and maps, but loses refs and class instances.'}
+              : 'Write a date as {"$Date": "2026-03-02"}, a Temporal value as {"$Temporal.PlainDate": "2026-03-02"}, and a map as {"$Map": [["a", 1]]}. Refs and class instances stay unless you edit them. An edited instance keeps its class only if it is stored by its fields, and has the same ones.'}
           </i>
         </JsonForm>
       )}

@@ -1,5 +1,6 @@
 import type { Json } from '../../../machines/json.ts';
 import { isFields } from '../../core/wire/values.ts';
+import { findTypeTag } from './kinds.ts';
 import type { ActorResponse, SentStep } from './responses.ts';
 
 /** What the console makes of a history: the changes of the context, and a test. */
@@ -19,7 +20,13 @@ export function changesOf(before: Json | undefined, after: Json | undefined): re
   const changes: ValueChange[] = [];
   const visit = (path: ValueChange['path'], old: Json | undefined, next: Json | undefined): void => {
     if (changes.length >= MAX_CHANGES || isSameText(old, next)) return;
-    if (path.length < MAX_DEPTH && Array.isArray(old) && Array.isArray(next)) {
+    const [oldTag, nextTag] = [findTypeTag(old), findTypeTag(next)];
+    if (oldTag !== undefined || nextTag !== undefined) {
+      // A tag is no field. A map or a set has the paths of its list, and a date changes as a whole.
+      if (oldTag?.name === nextTag?.name && typeof oldTag?.value === 'object')
+        visit(path, oldTag.value, nextTag?.value);
+      else changes.push({ path, before: old, after: next });
+    } else if (path.length < MAX_DEPTH && Array.isArray(old) && Array.isArray(next)) {
       // Without the common end, an item that is removed or inserted does not move all later ones.
       let end = 0;
       while (end < Math.min(old.length, next.length) && isSameText(old.at(-1 - end), next.at(-1 - end)))
@@ -59,6 +66,8 @@ type Recorded = {
   readonly id: string;
   /** The modules of the machines, from the node's working directory. */
   readonly files: readonly string[];
+  /** The node's time zone. */
+  readonly timeZone: string;
   readonly steps: readonly SentStep[];
   /** The history has lost its first steps. */
   readonly isTruncated: boolean;
@@ -99,12 +108,12 @@ function selectReplay({ steps, isTruncated, version, actor }: Recorded): Replay 
 
 /** The source of a vitest test that replays a history. Data of the actor appears only in literals, never in comments. */
 export function testOf(recorded: Recorded): string {
-  const { type, id, files } = recorded;
+  const { type, id, files, timeZone } = recorded;
   const paths = (files.length === 0 ? [`${type}.ts`] : files).map(
     (file) => `./${file.replaceAll('\\', '/')}`,
   );
   const { from: start, steps } = selectReplay(recorded);
-  const from = start === undefined ? '' : `, ${literal({ from: start })}`;
+  const options = literal({ timeZone, ...(start && { from: start }) });
   const lines = steps.flatMap((item, index) => {
     const { time, cause, event, earlierEvents, status } = item;
     if (!REPLAYED.includes(cause) && !(cause === 'migrate' && index === 0)) return [];
@@ -129,7 +138,7 @@ import { expect, it } from 'vitest';
 ${paths.map((path, index) => `import * as machines${index || ''} from ${literal(path)};`).join('\n')}
 
 it(${literal(`replays ${type} ${id}`)}, () => {
-  const actor = replayHistory({ ${paths.map((_, index) => `...machines${index || ''}`).join(', ')} }, ${literal(type)}, ${literal(id)}${from});
+  const actor = replayHistory({ ${paths.map((_, index) => `...machines${index || ''}`).join(', ')} }, ${literal(type)}, ${literal(id)}, ${options});
   const take = (step: RecordedStep, expected: Pick<RecordedStep, 'value' | 'context' | '$types'>) => {
     const { value, context } = actor.step({ ...step, ...expected });
     expect({ value, context }).toEqual({ value: expected.value, context: expected.context });

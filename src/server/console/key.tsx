@@ -3,7 +3,8 @@ import { counted, formatNumber } from '../../core/util/format.ts';
 import { Drawing, Zoom } from '../../tools/ui/inspect/page/chart.tsx';
 import { drawingOf } from '../../tools/ui/inspect/page/charts.ts';
 import { tint } from '../../tools/ui/inspect/page/labels.ts';
-import { type ActionTools, type SeenKey, useAction, useResponse } from './api.ts';
+import { useResponse } from './api.ts';
+import { changeKey, type SeenKey, useAction } from './changes.ts';
 import { localTimeText, nowMs, spanText } from './clock.ts';
 import { excerptsOf } from './excerpts.ts';
 import { JsonForm } from './forms.tsx';
@@ -37,7 +38,7 @@ export function KeyScreen({ name }: { readonly name: string }) {
   const [changed, setChanged] = useState<SeenKey | null>(null);
   useLayoutEffect(() => setChanged(null), [register]);
   /** Writes a value, or deletes the key. A draft then replaces the result. */
-  const change = async ({ changeKey }: ActionTools, seen: SeenKey, body?: string) => {
+  const change = async (seen: SeenKey, body?: string) => {
     const { result, underReplicated } = await changeKey(name, seen, body);
     setWarning(underReplicated ? UNDER_REPLICATED : undefined);
     setChanged(result);
@@ -46,7 +47,7 @@ export function KeyScreen({ name }: { readonly name: string }) {
   const remove = (seen: SeenKey) => {
     if (confirm(`Delete the key ${name}? This cannot be undone.`))
       void action.run(
-        (tools) => change(tools, seen),
+        () => change(seen),
         'Another client has changed this key, so it was not deleted. Check its new value, and press Delete again.',
       );
   };
@@ -81,7 +82,7 @@ export function KeyScreen({ name }: { readonly name: string }) {
           <div>
             <Versions
               versions={register.versions}
-              keep={(tools, { value }) => change(tools, changed ?? register, JSON.stringify(value))}
+              keep={({ value }) => change(changed ?? register, JSON.stringify(value))}
             />
             {register.lease === 'hidden' ? (
               <Sheet title="Lease" name="lease">
@@ -148,7 +149,7 @@ function introduceKeys(count: number, hasMore: boolean): string {
 
 type VersionsProps = {
   readonly versions: readonly Version[];
-  readonly keep: (tools: ActionTools, version: Version) => Promise<void>;
+  readonly keep: (version: Version) => Promise<void>;
 };
 
 function Versions({ versions, keep }: VersionsProps) {
@@ -171,14 +172,11 @@ function Versions({ versions, keep }: VersionsProps) {
           <li key={describeWrite(version).join()}>
             <pre>
               {excerpts[place]!.map(({ text, kind }) =>
-                kind === 'same' ? text : kind === 'gap' ? <i>{text}</i> : <mark>{text}</mark>,
+                kind === 'same' ? text : kind === 'gap' ? <i>{text}</i> : <mark class={kind}>{text}</mark>,
               )}
             </pre>
             {isConflict ? (
-              <ChangeButton
-                disabled={action.isBusy}
-                onClick={() => action.run((tools) => keep(tools, version))}
-              >
+              <ChangeButton disabled={action.isBusy} onClick={() => action.run(() => keep(version))}>
                 Keep only this
               </ChangeButton>
             ) : null}
@@ -207,7 +205,7 @@ type EditorProps = {
   readonly latest: SeenKey;
   readonly draft: Draft | null;
   readonly setDraft: Dispatch<StateUpdater<Draft | null>>;
-  readonly change: (tools: ActionTools, seen: SeenKey, body: string) => Promise<void>;
+  readonly change: (seen: SeenKey, body: string) => Promise<void>;
 };
 
 function Editor({ latest, draft, setDraft, change }: EditorProps) {
@@ -217,14 +215,14 @@ function Editor({ latest, draft, setDraft, change }: EditorProps) {
   const values = seen.versions.map(({ value }) => value);
   const isConflict = values.length > 1;
   const text = draft?.text ?? JSON.stringify(isConflict ? values : (values[0] ?? null), null, 2);
-  const write = async (typed: string, tools: ActionTools) => {
+  const write = async (typed: string) => {
     if (isConflict && draft === null)
       throw new Error('These are all the siblings. Merge them into a single value that replaces them.');
-    await change(tools, seen, typed);
-    // What the user has typed meanwhile is the draft of the next write.
-    setDraft((current) => (current?.text === typed ? null : current));
+    await change(seen, typed);
     return `Written at ${localTimeText(nowMs())}.`;
   };
+  // What the user has typed meanwhile is the draft of the next write.
+  const reset = () => setDraft((current) => (current?.text === text ? null : current));
   const discard = () => {
     setDraft(null);
     setDiscards(discards + 1);
@@ -243,6 +241,7 @@ function Editor({ latest, draft, setDraft, change }: EditorProps) {
         text={text}
         setText={(typed) => setDraft({ text: typed, seen })}
         submit={write}
+        reset={reset}
         conflict={`Another client has changed this key. ${draft === null ? 'Check' : 'Press Discard to start from'} its new value.`}
       />
     </Sheet>

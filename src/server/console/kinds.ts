@@ -16,6 +16,16 @@ function isTypeTag(name: string): boolean {
   return TYPE_TAG.test(name) || isBinaryKind(kind) || splitTemporalKind(kind) !== undefined;
 }
 
+/** The name of the tag around a value, such as `$Date`, and the value in it. Undefined if it has none. */
+export function findTypeTag(
+  tagged: Json | undefined,
+): { readonly name: string; readonly value: Json } | undefined {
+  const [first, ...others] = typeof tagged === 'object' && tagged !== null ? Object.entries(tagged) : [];
+  return first !== undefined && others.length === 0 && isTypeTag(first[0])
+    ? { name: first[0], value: first[1] }
+    : undefined;
+}
+
 function mapChildren(value: Json, visit: (inner: Json, name: string) => Json): Json {
   if (typeof value !== 'object' || value === null) return value;
   if (Array.isArray(value)) return value.map((inner, index) => visit(inner, String(index)));
@@ -62,10 +72,9 @@ export function toBody(text: string): string {
 function extractTypeTags(given: Json): Json {
   const $types: string[][] = [];
   const visit = (value: Json, path: readonly string[]): Json => {
-    const [first, ...others] = typeof value === 'object' && value !== null ? Object.entries(value) : [];
-    const isTagged = first !== undefined && others.length === 0 && path.length > 0 && isTypeTag(first[0]);
-    if (isTagged) $types.push([first[0].slice(1), ...path]);
-    return mapChildren(isTagged ? first[1] : value, (inner, name) => visit(inner, [...path, name]));
+    const tag = path.length > 0 ? findTypeTag(value) : undefined;
+    if (tag !== undefined) $types.push([tag.name.slice(1), ...path]);
+    return mapChildren(tag === undefined ? value : tag.value, (inner, name) => visit(inner, [...path, name]));
   };
   const plain = visit(given, []);
   return $types.length === 0 ? plain : { ...(plain as object), $types };

@@ -4,7 +4,8 @@ import type { StateValue } from '../../core/trace/format.ts';
 import { counted } from '../../core/util/format.ts';
 import { parseStatePath } from '../../core/util/state-paths.ts';
 import { durationOf } from '../util/duration.ts';
-import { type ActionTools, actorPathOf, request, useAction, usePolled } from './api.ts';
+import { actorPathOf, request, usePolled } from './api.ts';
+import { change, useAction } from './changes.ts';
 import { ageText, spanText } from './clock.ts';
 import { MISFIT_TEXTS, type Misfits } from './counts.ts';
 import { listMisfits } from './misfits.ts';
@@ -72,7 +73,7 @@ export function List({ chart, filter }: ListProps) {
         <ChangeButton
           class="main"
           disabled={action.isBusy}
-          onClick={() => action.run((actionTools) => retryAll(type, filter, actionTools))}
+          onClick={() => action.run((tell) => retryAll(type, filter, tell))}
         >
           Retry all
         </ChangeButton>
@@ -123,11 +124,11 @@ function Rows({ chart, filter, items }: ListProps & { readonly items: readonly L
         <thead>
           <tr>
             <th>id</th>
+            <th>status</th>
+            <th>state</th>
             {indexes.map((name) => (
               <th key={name}>{name}</th>
             ))}
-            <th>state</th>
-            <th>status</th>
             {hasVersions ? <th>version</th> : null}
             <th class="number">time in state</th>
           </tr>
@@ -140,11 +141,11 @@ function Rows({ chart, filter, items }: ListProps & { readonly items: readonly L
                   <Name text={actor.id} />
                 </a>
               </td>
-              {indexes.map((name) => formatField(name, actor))}
-              <td>{statesText(actor.value)}</td>
               <td>
                 <RowStatus chart={chart} item={actor} />
               </td>
+              <td>{statesText(actor.value)}</td>
+              {indexes.map((name) => formatField(name, actor))}
               {hasVersions ? <td>{actor.version}</td> : null}
               <td class="number quiet">{ageText(actor.since)}</td>
             </tr>
@@ -191,11 +192,17 @@ function describeFilter(name: string, text: string): string {
   return text === 'true' ? name : `${name} ${text}`;
 }
 
-async function retryAll(type: string, filter: ListFilter, { tell, change }: ActionTools): Promise<void> {
+async function retryAll(type: string, filter: ListFilter, tell: (note: string) => void): Promise<void> {
   type Result = BulkResult & { readonly next: string | null };
   let [changed, refused, reason] = [0, 0, ''];
   for (let after: string | null = ''; after !== null;) {
-    const result: Result = await change('POST', listPath(type, { ...filter, after }), '{"action":"retry"}');
+    const path = listPath(type, { ...filter, after });
+    const result: Result = await change(
+      `Retry suspended actors of ${type}`,
+      'POST',
+      path,
+      '{"action":"retry"}',
+    );
     changed += result.changed;
     refused += result.refused.length;
     reason ||= result.refused[0]?.text ?? '';

@@ -5,6 +5,7 @@ import { drawDefinition } from '../../tools/ui/inspect/page/draw.ts';
 import { keepFocus } from '../../tools/ui/inspect/page/focus.ts';
 import { ActorScreen } from './actor.tsx';
 import { codeProblem, hasToken, request, setToken, useResponse } from './api.ts';
+import { dismiss, unsettled } from './changes.ts';
 import { spanText } from './clock.ts';
 import { ClusterScreen } from './cluster.tsx';
 import { KeyScreen } from './key.tsx';
@@ -14,6 +15,7 @@ import { Problem, READ_ONLY_REASON, ReadOnly } from './parts.tsx';
 import { isAddressable, listLink, type Place, placeOf, RETRYING } from './places.ts';
 import type { Charts, Health } from './responses.ts';
 import { type Sum, Type } from './type.tsx';
+import { UnsettledChanges } from './unsettled.tsx';
 
 /** The console: the page at `/ui/` of every node and worker. */
 
@@ -66,7 +68,7 @@ function Console() {
           </span>
         )}
         {hasToken() && !isRefused ? (
-          <button type="button" onClick={() => setToken(null)}>
+          <button type="button" onClick={signOut}>
             Sign out
           </button>
         ) : null}
@@ -90,12 +92,19 @@ function Console() {
         {charts?.isReadOnly ? <p class="quiet read-only">{READ_ONLY_REASON}</p> : null}
         {charts ? (
           <ReadOnly.Provider value={charts.isReadOnly}>
+            <UnsettledChanges />
             <Screen place={place} charts={charts} health={health} isLive={error === undefined} />
           </ReadOnly.Provider>
         ) : null}
       </main>
     </>
   );
+}
+
+/** The next user of this tab must not see the requests of this one. */
+function signOut(): void {
+  dismiss(...unsettled.value);
+  setToken(null);
 }
 
 /** The tabs, each with its screens and the store that lacks it. */
@@ -127,7 +136,8 @@ function Screen({ place, charts, health, isLive }: ScreenProps) {
   return <Actors place={place} charts={charts} />;
 }
 
-function Actors({ place, charts: { items, files } }: { readonly place: Place; readonly charts: Charts }) {
+function Actors({ place, charts }: { readonly place: Place; readonly charts: Charts }) {
+  const { items } = charts;
   const [longMs, setLongMs] = useState(Number(localStorage.getItem(LONG)) || 3_600_000);
   const [sums, setSums] = useState<ReadonlyMap<string, Sum>>(new Map());
   const onCounted = (sum: Sum) => setSums((before) => new Map(before).set(sum.type, sum));
@@ -149,7 +159,7 @@ function Actors({ place, charts: { items, files } }: { readonly place: Place; re
         />
       );
     if (place.screen === 'actor')
-      return <ActorScreen key={location.hash} chart={chart} id={place.id} files={files} />;
+      return <ActorScreen key={location.hash} chart={chart} id={place.id} node={charts} />;
     return (
       <Type key={chart.type} chart={chart} longMs={longMs} filter={place.filter}>
         <List key={location.hash} chart={chart} filter={place.filter} />

@@ -6,7 +6,8 @@ import { messageOf } from '../../core/util/format.ts';
 import { drawModel } from '../../tools/ui/charts/draw/index.ts';
 import { overviewOf } from '../../tools/ui/charts/overview.ts';
 import { stateText, tint } from '../../tools/ui/inspect/page/labels.ts';
-import { request, type useAction } from './api.ts';
+import { request } from './api.ts';
+import type { useAction } from './changes.ts';
 import { encoded } from './places.ts';
 import type { Chart } from './responses.ts';
 

@@ -15,6 +15,8 @@ export type Chart = {
 export type Charts = {
   readonly items: readonly Chart[];
   readonly files: readonly string[];
+  /** The node's time zone, such as `Asia/Tokyo`. */
+  readonly timeZone: string;
   readonly isReadOnly: boolean;
 };
 

@@ -4,13 +4,14 @@ import { shortened } from '../../core/util/format.ts';
 import { endedChildOf, INIT } from '../../core/xstate/events.ts';
 import { fullText } from '../../tools/steps/values.ts';
 import { eventTypeText } from '../../tools/ui/inspect/page/labels.ts';
-import { actorPathOf, RICH, request, useAction } from './api.ts';
+import { actorPathOf, RICH, request } from './api.ts';
+import { useAction } from './changes.ts';
 import { localTimeText } from './clock.ts';
 import { excerptsOf } from './excerpts.ts';
 import { changesOf, pathText, testOf, type ValueChange } from './history.ts';
 import { inlineTypeTags } from './kinds.ts';
 import { ActionProblem, Problem, Sheet, statesText } from './parts.tsx';
-import type { ActorResponse, Chart, ListPage, SentStep } from './responses.ts';
+import type { ActorResponse, Chart, Charts, ListPage, SentStep } from './responses.ts';
 
 /** The history of an actor. */
 
@@ -48,7 +49,7 @@ export async function withLaterSteps(path: string, known: readonly ShownStep[], 
 type StepsProps = {
   readonly chart: Chart;
   readonly id: string;
-  readonly files: readonly string[];
+  readonly node: Charts;
   readonly steps: readonly ShownStep[];
   readonly problem: string | undefined;
   /** The position of the step that is shown. */
@@ -182,7 +183,11 @@ function Change({ before, after }: Omit<ValueChange, 'path'>) {
   );
 }
 
-async function download({ chart: { type, version }, id, files }: StepsProps): Promise<void> {
+async function download({
+  chart: { type, version },
+  id,
+  node: { files, timeZone },
+}: StepsProps): Promise<void> {
   const actor = await request<ActorResponse>(actorPathOf(type, id), RICH);
   let steps: SentStep[] = [];
   let isTruncated = false;
@@ -192,7 +197,7 @@ async function download({ chart: { type, version }, id, files }: StepsProps): Pr
   }
   const link = document.createElement('a');
   link.href = URL.createObjectURL(
-    new Blob([testOf({ type, id, files, steps, isTruncated, version, actor })]),
+    new Blob([testOf({ type, id, files, timeZone, steps, isTruncated, version, actor })]),
   );
   link.download = `${`${type}-${id}`.replace(/[^\w-]+/g, '_').slice(0, 80)}.test.ts`;
   link.click();

@@ -5,8 +5,9 @@ import { isInternal } from '../../core/xstate/events.ts';
 import { Fields } from '../../tools/ui/inspect/page/context.tsx';
 import { eventTypeText } from '../../tools/ui/inspect/page/labels.ts';
 import { describeWait } from '../util/wait-text.ts';
-import { useAction } from './api.ts';
+import { change, useAction } from './changes.ts';
 import { ageText, localTimeText, nowMs, spanText } from './clock.ts';
+import type { Target } from './forms.tsx';
 import { fieldsOf } from './history.ts';
 import { ActionProblem, ChangeButton, Sheet, statesText } from './parts.tsx';
 import type { ActorResponse, DeadLetterFields } from './responses.ts';
@@ -18,10 +19,10 @@ const MAX_LETTERS = 10;
 
 /** The events that are kept for an actor because it could not take them. Shows nothing without any. */
 export function DeadLetters({
-  path,
+  target: { path, name },
   letters,
 }: {
-  readonly path: string;
+  readonly target: Target;
   readonly letters: DeadLetterFields;
 }) {
   const { deadLetters = [], deadLetterCount: count = 0 } = letters;
@@ -30,7 +31,7 @@ export function DeadLetters({
   const shown = deadLetters.slice(0, MAX_LETTERS);
   const discard = () => {
     if (confirm(`Discard ${counted(count, 'dead letter')}? This cannot be undone.`))
-      void action.run(({ change }) => change('POST', `${path}/discard`, '{}'));
+      void action.run(() => change(`Discard the dead letters of ${name}`, 'POST', `${path}/discard`, '{}'));
   };
   const tools = (
     <>
@@ -79,7 +80,13 @@ function selectWork({ timers, invocations, children }: ActorResponse, text: stri
 }
 
 /** The timers, the invocations and the child machines of an actor. */
-export function Work({ path, actor }: { readonly path: string; readonly actor: ActorResponse }) {
+export function Work({
+  target: { path, name },
+  actor,
+}: {
+  readonly target: Target;
+  readonly actor: ActorResponse;
+}) {
   const [filter, setFilter] = useState('');
   const { timers, invocations, children } = selectWork(actor, filter);
   const isCut = [timers, invocations, children].some(({ length }) => length > MAX_SHOWN);
@@ -112,7 +119,9 @@ export function Work({ path, actor }: { readonly path: string; readonly actor: A
               <ChangeButton
                 disabled={action.isBusy || actor.status !== 'active'}
                 onClick={() =>
-                  action.run(({ change }) => change('POST', `${path}/fire`, JSON.stringify({ timer: key })))
+                  action.run(() =>
+                    change(`Fire a timer of ${name}`, 'POST', `${path}/fire`, JSON.stringify({ timer: key })),
+                  )
                 }
               >
                 Fire now

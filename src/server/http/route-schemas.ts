@@ -359,6 +359,7 @@ export const OPERATIONS: RouteOperations = {
       response: fields({
         items: listOf(fields({ type: TEXT, version: orNull(TEXT), hash: TEXT, indexes: NAMES })),
         files: NAMES,
+        timeZone: TEXT,
         isReadOnly: FLAG,
       }),
     },

@@ -17,6 +17,8 @@ import { HttpError } from '../util/http-error.ts';
 
 export function addConsoleRoutes(routes: RouteContext): void {
   const { types } = routes.actors;
+  // ICU has no name for some zones, such as `TZ=JST-9`.
+  const timeZone = process.env.TZ || Temporal.Now.timeZoneId();
   // The console page is public, because a browser cannot send a bearer token when it navigates. The page contains no
   // data, and prompts the user for a token.
   const everybody = { GET: null } as const;
@@ -33,6 +35,7 @@ export function addConsoleRoutes(routes: RouteContext): void {
         indexes: [...type.indexes.marks.keys()],
       })),
       files: types.files,
+      timeZone,
       isReadOnly: routes.isReadOnly(request),
     }),
   });

@@ -31,6 +31,7 @@ it('makes tests that replay a history without its invocations, and fail where th
       type: 'parcel',
       id,
       files: [],
+      timeZone: 'UTC',
       steps: (await steps()).slice(skipped),
       isTruncated: skipped > 0,
       version: null,
@@ -117,7 +118,14 @@ it('makes tests that begin with the latest migration, wherever it is in the hist
   }
   for (const [id, life] of lives.entries()) {
     const read = async (path: string) => (await ask('GET', `/actors/parcel/${id}${path}`)).body;
-    const recorded = { type: 'parcel', id: String(id), files: [], version: '2', actor: await read('') };
+    const recorded = {
+      type: 'parcel',
+      id: String(id),
+      files: [],
+      timeZone: 'UTC',
+      version: '2',
+      actor: await read(''),
+    };
     const { items } = await read('/history');
     for (const skipped of items.keys()) {
       const source = testOf({ ...recorded, steps: items.slice(skipped), isTruncated: skipped > 0 });
@@ -141,6 +149,7 @@ it('replays every result of a shared save', () => {
     type: 'parcel',
     id: 'a',
     files: [],
+    timeZone: 'UTC',
     steps,
     isTruncated: true,
     version: null,
@@ -165,6 +174,7 @@ it('finds the innermost changes of a context', () => {
     'constructor undefined 1',
   ]);
   expect(texts([1, 2, 3, 4], [1, 3, 4])).toEqual(['[1] 2 undefined']);
+  expect(texts({ m: { $Map: [['a', 1]] } }, { m: { $Map: [['a', 2]] } })).toEqual(['m[0][1] 1 2']);
   expect(texts(null, 5)).toEqual(['context null 5']);
 });
 

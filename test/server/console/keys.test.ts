@@ -33,6 +33,17 @@ describe.skipIf(executable === null)('the keys of the console', () => {
     return cluster;
   }
 
+  /** Presses a button, and lets its request reach the node, or not. The page gets no response. */
+  async function pressWithoutResponse(name: string, arrives = true) {
+    await page.route('**/kv/*', async (route) => {
+      if (arrives) await route.fetch();
+      await route.abort();
+    });
+    await press(name);
+    await shows('.unsettled', 'may have been applied');
+    await page.unrouteAll({ behavior: 'wait' });
+  }
+
   beforeAll(async () => {
     const browser = await startBrowser(executable!);
     page = await browser.newPage();
@@ -73,6 +84,46 @@ describe.skipIf(executable === null)('the keys of the console', () => {
     const shown = await page.locator('.versions pre').allInnerTexts();
     expect(shown.map((text) => text.replace(/x+| … .*? … /g, '')).sort()).toEqual(['"a1"', '"a2"', '"b1!"']);
     await shows('.versions mark', '2');
+  });
+
+  it('says that long siblings also differ within a part that it leaves out', async () => {
+    const long = 'x'.repeat(2500);
+    await openKey({ mode: 'vv' }, `a${long}1${long}a`, `b${long}2${long}b`);
+    await shows('.versions h2', '2 siblings');
+    expect(await page.locator('.versions mark', { hasText: 'with differences' }).count()).toBe(2);
+  });
+
+  it('deletes a key again after a deletion with an unknown outcome', async () => {
+    const cluster = await openKey({ workload: undefined, mode: undefined }, 'milk');
+    await pressWithoutResponse('Delete');
+    await cluster.put(KEY, 'rice');
+    await shows('.versions pre', '"rice"');
+    await press('Delete');
+    await expect.poll(async () => (await cluster.get(KEY)).value, PATIENT).toBeUndefined();
+    await press('Dismiss');
+    await page.reload();
+    await lights('linear-register.absent');
+    expect(await page.locator('.unsettled').count()).toBe(0);
+  });
+
+  it.each(['vv', 'lww'] as const)('retries a write only if it has not arrived, in mode %s', async (mode) => {
+    const cluster = await openKey({ mode }, 'milk');
+    const values = async () =>
+      mode === 'vv' ? (await cluster.siblings(KEY)).values : [(await cluster.get(KEY)).value];
+    for (const [value, arrives] of Object.entries({ tea: true, jam: false })) {
+      await page.getByLabel('value').fill(`"${value}"`);
+      await pressWithoutResponse('Write', arrives);
+      await press('Retry this request');
+      await page.locator('.unsettled').waitFor({ state: 'detached' });
+      expect(await values()).toEqual([value]);
+      await shows('.versions pre', value);
+    }
+    await page.getByLabel('value').fill('"oil"');
+    await pressWithoutResponse('Write');
+    await cluster.put(KEY, 'rice', mode === 'vv' ? { context: (await cluster.siblings(KEY)).context } : {});
+    await press('Retry this request');
+    await shows('.unsettled', 'nothing was sent');
+    expect(await values()).toEqual(['rice']);
   });
 
   it('says what to do if a key has changed before its deletion, until the next action', async () => {
@@ -201,7 +252,7 @@ describe.skipIf(executable === null)('the keys of the console', () => {
     const poll = await page.waitForRequest(/charts$/);
     await page.route('**/kv/*', (route) => route.abort());
     await press('Write');
-    await shows('.form .problem', 'may have been applied');
+    await shows('.unsettled', 'may have been applied');
     // This poll tells whether the page is live, so only its own timeout may end it.
     expect([poll.failure(), await page.innerText('.bar .status')]).not.toEqual([expect.anything(), '● live']);
     await release();

@@ -189,7 +189,10 @@ describe.skipIf(executable === null)('the console', () => {
     await page.setViewportSize({ width: 400, height: 800 });
     expect(await page.evaluate('document.documentElement.scrollWidth')).toBe(400);
     const box = (part: string) => page.locator(`[data-state="parcel.closed"] .${part}`).boundingBox();
-    expect((await box('ring'))?.height).toBeLessThan((await box('box'))?.height ?? 0);
+    // The chart may shrink between two measurements.
+    await expect
+      .poll(async () => (await box('ring'))!.height < (await box('box'))!.height, PATIENT)
+      .toBe(true);
   });
 
   it('replaces a state and deletes an actor', async () => {
@@ -279,23 +282,45 @@ describe.skipIf(executable === null)('the console', () => {
     expect(await page.getByLabel('event').inputValue()).toBe('{"type":"NOTE"}');
   });
 
-  it('applies an event once if the user repeats it after an unknown outcome', async () => {
+  it('offers to retry an event with an unknown outcome, also after a reload and another event', async () => {
     await page.goto(`${home}/#/actors/parcel/p-17`);
     await shows('h1', 'p-17');
-    const send = async () => {
-      await page.getByLabel('event').fill('{"type": "NOTE", "text": "once"}');
+    const send = async (text: string) => {
+      await page.getByLabel('event').fill(JSON.stringify({ type: 'NOTE', text }));
       await press('Send');
+      await expect.poll(() => page.getByLabel('event').inputValue(), PATIENT).toBe('');
     };
     proxied.losesResponses = true;
-    await send();
-    await shows('.form .problem', 'may have been applied');
+    await send('once');
+    await shows('.unsettled', 'Send NOTE to parcel p-17');
+    await press('Retry this request');
+    await shows('.unsettled', 'The retry has failed');
     proxied.losesResponses = false;
-    await press('Send');
-    await shows('.form [role=status]', 'Sent NOTE');
+    await send('other');
+    await page.reload();
+    await shows('.unsettled', 'may have been applied');
+    expect(await findHardButtons(page)).toEqual([]);
+    await press('Retry this request');
+    await page.locator('.unsettled').waitFor({ state: 'detached' });
     // After an outcome, the same text is a new event.
-    await send();
-    await expect.poll(() => page.getByLabel('event').inputValue(), PATIENT).toBe('');
-    expect((await node.pause('parcel', 'p-17')).context.notes).toEqual(['once', 'once']);
+    await send('once');
+    expect((await node.pause('parcel', 'p-17')).context.notes).toEqual(['once', 'other', 'once']);
+  });
+
+  it('takes each press as a new request, whatever has become of an earlier one', async () => {
+    await page.goto(`${home}/#/actors/parcel/p-19`);
+    proxied.losesResponses = true;
+    await press('Pause');
+    await shows('.unsettled', 'Pause parcel p-19');
+    proxied.losesResponses = false;
+    await shows('.heading .tag', 'paused');
+    await node.resume('parcel', 'p-19');
+    await press('Pause');
+    await shows('.heading .tag', 'paused');
+    await node.resume('parcel', 'p-19');
+    await press('Retry this request');
+    await page.locator('.unsettled').waitFor({ state: 'detached' });
+    expect(await node.send('parcel', 'p-19', { type: 'NOTE', text: '' })).toMatchObject({ status: 'active' });
   });
 
   it('says what to do if the state has changed below an open form', async () => {
@@ -351,7 +376,7 @@ describe.skipIf(executable === null)('the console', () => {
     await page.click('[data-marks="labelling"] .retrying');
     await expect
       .poll(() => page.locator('tbody tr').allInnerTexts(), PATIENT)
-      .toEqual([expect.stringMatching(/^p-20\s+fragile & 100%\s+labelling\s+retrying/)]);
+      .toEqual([expect.stringMatching(/^p-20\s+retrying\s+labelling\s+fragile & 100%/)]);
     world.isDown = false;
     await page.getByLabel('search by').selectOption('note');
     await page.getByRole('searchbox').fill('fragile & 100%');
@@ -388,7 +413,7 @@ describe.skipIf(executable === null)('the console', () => {
     await other.getByRole('button', { name: 'Send' }).click();
     await shows('.bar .status', 'offline');
     expect(await page.locator('main').innerText()).not.toMatch(/needs attention|\blive\b|leads/);
-    await other.getByText('the change may have been applied').waitFor();
+    await other.getByText('The change may have been applied').waitFor();
     await other.close();
     proxied.isFrozen = false;
     await shows('h1', onPostgres() ? 'on PostgreSQL' : 'Nothing needs attention.');
@@ -430,6 +455,7 @@ describe.skipIf(executable === null)('the console', () => {
     const source = readFileSync(await download.path(), 'utf8');
     runTest(source, { parcel: build('open', '1') });
     expect(source).toContain('count: 2, added: true');
+    expect(source).toContain(`timeZone: "${process.env.TZ || Temporal.Now.timeZoneId()}"`);
     await shows('.history .chosen', 'from no version; the changes include it');
 
     await restart({ parcel: build('renamed', '1') });
@@ -468,6 +494,47 @@ describe.skipIf(executable === null)('the console', () => {
     await listed().toEqual(incompatible.slice(0, 20));
     await press('Next');
     await listed().toEqual(incompatible.slice(20));
+    await page.goto('about:blank');
+  });
+
+  it('under a hook, shows the status beside four indexed fields, and keeps the instances of a context', async () => {
+    class Money {
+      cents = 250;
+      currency = 'EUR';
+      describe() {
+        return `${this.cents} ${this.currency}`;
+      }
+    }
+    const names = ['customer', 'warehouse', 'carrier', 'reference'];
+    const bill = createMachine({
+      meta: {
+        classes: { Money },
+        indexes: Object.fromEntries(names.map((name) => [name, () => `the long name of a ${name}`])),
+      },
+      context: () => ({ note: 'old', price: new Money(), day: Temporal.PlainDate.from('2026-03-02') }),
+      on: {
+        PRINT: { actions: assign({ note: ({ context }) => `${context.note} ${context.price.describe()}` }) },
+      },
+    });
+    const { ask, urls } = await ownNodes({ bill }, 1, { authorize: () => true });
+    await ask('PUT', '/actors/bill/an-id-of-some-length', {});
+    await page.setViewportSize({ width: 1280, height: 800 });
+    await page.goto(`${urls[0]}/ui/#/actors/bill`);
+    const { x, width } = (await page.locator('tbody [data-status]').boundingBox())!;
+    const list = (await page.locator('.rows').boundingBox())!;
+    expect(x + width).toBeLessThan(list.x + list.width);
+    expect(list.width).toBeGreaterThan(800);
+
+    await page.getByRole('link', { name: 'an-id' }).click();
+    await press('Edit…');
+    await shows('.form', '{"$Temporal.PlainDate": "2026-03-02"}');
+    const form = page.getByLabel('state');
+    await form.fill((await form.inputValue()).replace('"old"', '"new"').replace('03-02', '03-03'));
+    await press('Replace');
+    await expect.poll(() => page.locator('.changes dt').allInnerTexts(), PATIENT).toEqual(['note', 'day']);
+    await press('PRINT');
+    await press('Send');
+    await shows('[data-field="note"]', 'new 250 EUR');
     await page.goto('about:blank');
   });
 

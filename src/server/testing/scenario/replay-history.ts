@@ -37,6 +37,11 @@ export type RecordedStep = {
 };
 
 export type ReplayOptions = {
+  /**
+   * The time zone of the node that has run the steps, such as `Asia/Tokyo`. The process has it during each step, which
+   * does not work in a worker thread. Default: the zone of this process.
+   */
+  readonly timeZone?: string;
   /** The starting state, for a history whose first steps are lost or ran on an earlier version. It has no timers or children. */
   readonly from?: Pick<RecordedStep, 'value' | 'context' | '$types'> & {
     /** The version that has stored this state, or `''` for none. The first step migrates it. Default: the machine's. */
@@ -64,7 +69,7 @@ export type HistoryReplay = {
  * Replays the history of a durable actor in this process, with the function that steps it on a node. Guards, actions and
  * child machines run. Invocations do not: their results come from the history. Timers fire when the history says so,
  * and the clock shows the time of each step. A step that does not lead to its recorded state runs again with other random
- * numbers, and the values that depend on those are taken from the record.
+ * numbers, and the values that depend on those are taken from the record, also for its children and delayed events.
  *
  * @param machines the exports of the modules that a node gets as `--actors`
  * @throws Error when they have no machine of this type
@@ -76,30 +81,31 @@ export function replayHistory(
   machines: object,
   type: string,
   id: string,
-  { from }: ReplayOptions = {},
+  { from, timeZone }: ReplayOptions = {},
 ): HistoryReplay {
   const types = new ActorTypes(machinesIn({ ...machines }, type));
   const { version } = types.get(type) ?? {};
   if (version === undefined)
     throw new Error(`there is no machine "${type}"; the machines are ${types.names.join(', ') || 'missing'}`);
   const name = nameOf(type, id);
-  let row: ActorRow | null = null;
+  let candidates: readonly ActorRow[] = [];
   if (from !== undefined) {
     const { context = null } = revived(from);
     const { status = 'active', version: stored = version } = from;
     const data = { value: from.value, status, context };
     const { view } = encodeView(types.codec, data, undefined, (path) => `from${path}`);
-    row = buildRow({ view, value: canonical(from.value as Json), status }, stored ? { version: stored } : {});
+    const value = canonical(from.value as Json);
+    candidates = [buildRow({ view, value, status }, stored ? { version: stored } : {})];
   }
   let steps = 0;
   return {
     step(recorded) {
       steps += 1;
-      const attempt = (seed: number) => attemptStep(types, name, row, recorded, steps, seed);
-      const { row: after, error } = matchHistory(attempt, recorded);
-      if (error !== undefined) throw error;
-      row = after;
-      if (row === null)
+      const attempt = (before: ActorRow | null, seed: number, all: readonly ActorRow[]) =>
+        attemptStep(types, name, { before, all }, recorded, steps, seed);
+      candidates = inTimeZone(timeZone, () => matchHistory(attempt, candidates, recorded));
+      const [row] = candidates;
+      if (row === undefined)
         throw new Error(`${name} does not exist after ${recorded.event.type}; give the option "from"`);
       const { value, context, status, output } = parseView(row);
       return { value, context, status, output };
@@ -107,15 +113,27 @@ export function replayHistory(
   };
 }
 
+function inTimeZone<T>(timeZone: string | undefined, run: () => T): T {
+  const { TZ: own } = process.env;
+  if (timeZone === undefined || timeZone === own) return run();
+  process.env.TZ = timeZone;
+  try {
+    return run();
+  } finally {
+    if (own === undefined) delete process.env.TZ;
+    else process.env.TZ = own;
+  }
+}
+
 /** Takes a recorded step, with its earlier events. Only the wall clock is known, so the other sources come from the seed. */
 function attemptStep(
   types: ActorTypes,
   name: string,
-  before: ActorRow | null,
+  { before, all }: { readonly before: ActorRow | null; readonly all: readonly ActorRow[] },
   { earlierEvents = [], ...recorded }: RecordedStep,
   number: number,
   seed: number,
-): Attempt & { readonly error?: Error } {
+): Attempt {
   const seeded = createSeededReadings(recorded.time, () => hash(number, String(seed)));
   let hasDrawn = false;
   let uptimeMs = 0;
@@ -125,6 +143,13 @@ function attemptStep(
     // The monotonic clock moves during a real step, so a loop may wait for it.
     uptimeMs += 1 + seed;
     return uptimeMs;
+  };
+  // The history names a child by its id. If that is random and was never revealed, any such child may be meant.
+  const guessChild = (open: readonly OpenChild[]) => {
+    const unnamed = open.filter(({ id }) =>
+      all.some((other) => !listInvocations(other).some((child) => child.id === id)),
+    );
+    return unnamed.length > 1 ? unnamed[Math.trunc(unnamed.length * read('crypto'))] : unnamed[0];
   };
   let row = before;
   for (const [index, event] of [...earlierEvents, recorded.event].entries()) {
@@ -136,22 +161,24 @@ function attemptStep(
       sendLater() {},
     };
     let result = UNCHANGED;
-    for (const cause of causesOf(types, name, row, { ...recorded, event })) {
+    for (const cause of causesOf(types, name, row, { ...recorded, event }, guessChild)) {
       result = withReadings(read, () => step(types, name, row, cause, context));
       if (writesOf(result).row !== undefined || result.failure !== undefined) break;
     }
     const { failure } = result;
     if (failure !== undefined) {
       const error = Object.assign(new Error(failure.text), failure.stack && { stack: failure.stack });
-      return { row: null, hasDrawn, error };
+      return { row: null, hasDrawn, failure: error };
     }
     // The replay may have run a recorded migration earlier, or may have begun with the current version.
     if (result.kind === 'refused' && recorded.cause !== 'migrate')
-      return { row: null, hasDrawn, error: new Error(result.error.text) };
+      return { row: null, hasDrawn, refusal: new Error(result.error.text) };
     row = writesOf(result).row ?? row;
   }
   return { row, hasDrawn };
 }
+
+type OpenChild = ReturnType<typeof listInvocations>[number];
 
 /** The causes that a recorded step may have had. The first one that changes the actor counts. */
 function causesOf(
@@ -159,6 +186,7 @@ function causesOf(
   name: string,
   row: ActorRow | null,
   { cause, event: written, ...state }: RecordedStep,
+  guessChild: (open: readonly OpenChild[]) => OpenChild | undefined,
 ): readonly Cause[] {
   const [event, { value, context }] = [revived(written), revived(state)];
   const encoded = (given: unknown) => codec.encode(given, (path) => `event${path}`);
@@ -179,7 +207,9 @@ function causesOf(
     }
     case 'invocation': {
       const open = listInvocations(row);
-      const ended = open.find((child) => child.id === endedChildOf(event.type));
+      const id = endedChildOf(event.type);
+      const ended =
+        id === undefined ? undefined : (open.find((child) => child.id === id) ?? guessChild(open));
       if (ended !== undefined) {
         const result =
           decodeEvent(event.type).kind === 'done' ? { output: event.output } : { error: event.error };
