@@ -34,6 +34,7 @@ export function App({ actor, consoleUrl }: Props & { consoleUrl: string }) {
 function List({ actor }: Props) {
   const items = useSelector(actor, (snapshot) => snapshot.context.items);
   const isFinished = useSelector(actor, (snapshot) => snapshot.matches('finished'));
+  const isPaused = useSelector(actor, (snapshot) => snapshot.isPaused);
   const [text, setText] = useState('');
   const [problem, setProblem] = useState('');
   useEffect(() => {
@@ -43,8 +44,11 @@ function List({ actor }: Props) {
     });
     return subscription.unsubscribe;
   }, [actor]);
+  // The notice about a pause replaces the refusal of an event that has crossed it.
+  if (isPaused && problem !== '') setProblem('');
   return (
-    <>
+    <fieldset disabled={isPaused}>
+      {isPaused && <p role="alert">This list is paused. Resume it in the console.</p>}
       <form
         onSubmit={(event) => {
           event.preventDefault();
@@ -85,7 +89,7 @@ function List({ actor }: Props) {
         ))}
       </ul>
       {isFinished && <p>All done. The list clears itself in 14 days.</p>}
-    </>
+    </fieldset>
   );
 }
 

@@ -99,9 +99,9 @@ async function startCluster(app: string, store: 'raft' | 'postgres', count = 3) 
   };
 }
 
-/** An item from one window appears in another one, and a double click removes only one. */
+/** An item from one window appears in another one, and a double click removes only one. Both follow an operator. */
 export async function share(app: string, browser: Browser): Promise<void> {
-  const { origin } = await startCluster(app, 'raft', 1);
+  const { origin, urls } = await startCluster(app, 'raft', 1);
   const [ann, ben] = [await windowOf(browser, origin), await windowOf(browser, origin)];
   await add(ann, '<b>milk');
   await expect.poll(() => itemsOf(ben), PATIENT).toEqual(['<b>milk']);
@@ -112,6 +112,20 @@ export async function share(app: string, browser: Browser): Promise<void> {
   await clickAgain(ann);
   await add(ann, 'jam');
   await expect.poll(() => itemsOf(ben), PATIENT).toEqual(['tea', 'jam']);
+
+  const list = `${urls[0]}/actors/list/ours`;
+  const repair = (name: string) => fetch(`${list}/${name}`, { method: 'POST', body: '{}' });
+  await repair('pause');
+  await ann.getByText('This list is paused').waitFor();
+  expect(await ann.getByLabel('New item').isDisabled()).toBe(true);
+  await repair('resume');
+  await add(ann, 'oil');
+  await expect.poll(() => itemsOf(ben), PATIENT).toEqual(['tea', 'jam', 'oil']);
+  await fetch(list, { method: 'DELETE' });
+  await ben.getByText('This list was deleted').waitFor();
+  await ann.reload();
+  await add(ann, 'salt');
+  await expect.poll(() => itemsOf(ben), PATIENT).toEqual(['salt']);
 }
 
 /**
