@@ -92,6 +92,12 @@ describe('actorum charts', () => {
   it.each([
     ['{"states": ', 'JSON'],
     ['{"name": "a package"}', 'it has no "states"'],
+    ['{"id": 7, "name": "a user"}', 'it has no "states"'],
+    ['{"on": {"GO": {"target": ".a", "in": "#b"}}}', 'no field "in", as in on.GO.in'],
+    ['{"states": {"a": {"timeout": 5, "onTimeout": "a"}}}', 'no field "timeout", as in states.a.timeout'],
+    ['{"invoke": [{"src": "a", "onTimeout": {}}]}', 'invoke.0.onTimeout'],
+    ['{"after": [{"delay": 5}]}', 'after is a list'],
+    ['{"states": {"a": {"type": "choice"}}}', 'states.a.type is "choice"'],
     ['[]', 'the list is empty'],
     ['{"initial": "b", "states": {"a": {}}}', '"b"'],
     ['{"initial": "a", "states": {"a": {"on": {"GO": "nowhere"}}}}', 'nowhere'],

@@ -7,6 +7,7 @@ import {
   type OverviewWords,
   withInner,
 } from '../../../../src/core/runtime/introspection/model.ts';
+import { drawModel } from '../../../../src/tools/ui/charts/draw/index.ts';
 import { overviewOf } from '../../../../src/tools/ui/charts/overview.ts';
 
 const machine = setup({ actions: { note: assign({}) }, guards: { isSo: () => true } }).createMachine({
@@ -73,6 +74,36 @@ describe('an overview', () => {
     const chart = overviewOf(modelOf({ name: 'form', title: 'Form', purpose: '', machine: form }));
     expect(arrowsOf(chart)).toContain('help --close--> open');
     expect(chart.states.map(({ path }) => path)).toEqual(['open', 'open.first', 'open.second', 'help']);
+  });
+
+  it('starts and ends its arrows behind a chain of states that are left at once', async () => {
+    const form = createMachine({
+      initial: 'boot',
+      states: {
+        boot: { always: 'idle' },
+        idle: { on: { SUBMIT: 'validate' } },
+        validate: { always: 'save' },
+        save: { always: 'done' },
+        done: {},
+      },
+    });
+    const chart = overviewOf(modelOf({ machine: form }));
+    expect([chart.root.initial, ...arrowsOf(chart)]).toEqual(['idle', 'idle --SUBMIT--> done']);
+    expect(await drawModel(chart)).toContain('SUBMIT');
+  });
+
+  it('has no arrow between the regions of a parallel state', () => {
+    const player = createMachine({
+      type: 'parallel',
+      on: { RESET: '.track.paused' },
+      states: {
+        track: { initial: 'paused', states: { paused: {}, playing: {} } },
+        volume: { initial: 'normal', states: { normal: {} } },
+      },
+    });
+    expect(arrowsOf(overviewOf(modelOf({ machine: player })))).toEqual([
+      'track.playing --RESET--> track.paused',
+    ]);
   });
 
   it('uses the texts of the catalogue, in their order', () => {
