@@ -52,7 +52,9 @@ export function pageWith(feed: Feed): string {
   });
   // A `</script>` in a value would end the element. In JSON, `<` only occurs within strings.
   const run = text.replaceAll('<', '\\u003c');
-  return readPage(text.includes('\n{"kind":"chart"')).replace(/(id="trace">)/, (open) => `${open}\n${run}`);
+  // The charts of a long run have left the ring, and are in the state that precedes its records.
+  const hasCharts = text.includes('\n{"kind":"chart"') || Object.keys(feed.ring.base.charts).length > 0;
+  return readPage(hasCharts).replace(/(id="trace">)/, (open) => `${open}\n${run}`);
 }
 
 export { findNodes } from './cluster.ts';

@@ -5,10 +5,11 @@ import { join } from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
 import type { Browser, Page } from 'playwright-core';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { Feed } from '../../../../src/core/trace/feed.ts';
 import { inspectCommand } from '../../../../src/tools/cli/inspect.ts';
 import { simCommand } from '../../../../src/tools/cli/sim.ts';
 import { testCommand } from '../../../../src/tools/cli/test.ts';
-import { openLiveView } from '../../../../src/tools/ui/inspect/index.ts';
+import { openLiveView, pageWith } from '../../../../src/tools/ui/inspect/index.ts';
 import { findBrowser, findHardButtons, startBrowser, watch } from '../../../support/browser.ts';
 import { runCommand, withServer } from '../../../support/command.ts';
 import { SOAK } from '../../../support/more.ts';
@@ -221,7 +222,7 @@ describe.skipIf(executable === null)('the page, in a browser', () => {
     await page.close();
   });
 
-  it('says "offline" while its server is frozen, but not while the run is quiet', async () => {
+  it('says "offline" while its server is frozen or killed, but not while the run is quiet', async () => {
     const [frozen, quiet] = await Promise.all([
       show('node', '--inspect'),
       openLiveView(0, { ...HEADER, time: 'real' }),
@@ -235,6 +236,8 @@ describe.skipIf(executable === null)('the page, in a browser', () => {
     await other.waitForSelector('[data-status="live"]');
     started.at(-1)!.kill('SIGCONT');
     await page.waitForSelector('[data-status="live"]');
+    started.at(-1)!.kill('SIGKILL');
+    await page.waitForSelector('[data-status="offline"]');
     await Promise.all([page.close(), other.close(), quiet.close()]);
   });
 
@@ -540,6 +543,26 @@ describe.skipIf(executable === null)('the page, in a browser', () => {
     );
     await page.keyboard.press('End');
     await expect.poll(() => page.textContent('.headline p'), SOON).toContain('later records are left out');
+    await page.close();
+  });
+
+  it("draws a user's chart although its record is too old for the page", async () => {
+    const feed = new Feed({ ...HEADER, nodes: ['n1'] }, { records: 2, characters: 1e6 });
+    const definition = JSON.stringify({ id: 'lamp', initial: 'on', states: { on: {} } });
+    feed.push({ kind: 'chart', t: 0, chart: 'lamp', definition });
+    const step = {
+      kind: 'step',
+      node: 'n1',
+      actor: 'node',
+      chart: 'lamp',
+      state: 'on',
+      context: {},
+    } as const;
+    for (const t of [1, 2, 3]) feed.push({ ...step, t, event: { type: 'tick' }, effects: [] });
+    writeFileSync(join(folder, 'old-chart.html'), pageWith(feed));
+    const page = await browser.newPage({ viewport: WHOLE_PAGE });
+    await page.goto(pathToFileURL(join(folder, 'old-chart.html')).href);
+    await page.waitForSelector('.drawing [data-state="lamp.on"]');
     await page.close();
   });
 

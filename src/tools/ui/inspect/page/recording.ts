@@ -37,7 +37,7 @@ export class Recording {
   missed = 0;
   /** Whether the run is still running, in real time. */
   isLive = false;
-  /** Whether the source of a live run has not been heard for seconds. */
+  /** Whether the source of a live run has not been heard for seconds, or has closed before the end. */
   isSilent = false;
   /** Whether the run has ended, and all records have arrived. */
   ended = false;
@@ -92,6 +92,7 @@ export class Recording {
     this.isLive = header.isLive === true && header.time === 'real';
     this.missed = 0;
     this.ended = false;
+    this.isSilent = false;
     this.problems = [];
     this.picture = new Picture(header.nodes);
     this.#restart(0, emptyWorld(header.nodes));

@@ -34,7 +34,7 @@ export function listenTo(
     }).catch(() => {});
     watching.unsubscribe();
     if (recording.ended || signal.aborted) return true;
-    recording.finish();
+    recording.setSilent(true);
     return false;
   };
   return abortable(read)
