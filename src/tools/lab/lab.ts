@@ -59,6 +59,7 @@ export function dataOf({ options, found }: LabResults) {
         converged,
         anomalies,
       })),
+      pairs: finding.pairs,
       curves: finding.curves,
     })),
   };

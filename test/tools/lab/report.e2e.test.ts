@@ -96,16 +96,16 @@ describe('the report of the lab', () => {
     ]);
   });
 
-  it('has a lost write in a picture of commit-wait exactly if the caption of that picture says so', () => {
-    const figures = html.match(/<figure id="commit-wait--commit-wait-\d.*?<\/figure>/gs) ?? [];
-    const cards = figures.map((text) => [
-      /<figcaption>.*?<b[^>]*>(\w+)/.exec(text)?.[1],
-      text.includes('but lost'),
-    ]);
-    expect(cards).toEqual([
-      ['kept', false],
-      ['lost', true],
-    ]);
+  it('shows two writes of the runs that each verdict of commit-wait counts', () => {
+    const options = { strategies: STRATEGIES, skewMs: 50, epsilonMs: 7, nodes: 3, seed: 1 };
+    const cardsOf = (text: string) =>
+      text.match(/<figure id="commit-wait--.*?<\/figure>/gs)!.map((figure) => {
+        const [, word] = /<figcaption>.*?<b[^>]*>(\w+)/.exec(figure)!;
+        return `${word}: ${/<svg.*(out of order|in order).*<\/svg>/s.exec(figure)?.[1]}`;
+      });
+    const lost = 'lost: out of order';
+    expect(cardsOf(html)).toEqual([lost, lost, 'kept: in order']);
+    expect(cardsOf(page(runLab(options, ['commit-wait'])))).toEqual([lost, lost, lost]);
   });
 
   it('draws only the nodes that have events', () => {
@@ -155,7 +155,12 @@ describe.skipIf(executable === null)(
       const tableOverflow = await tab
         .locator('#verdicts .scroll')
         .evaluate((box) => box.scrollWidth - box.clientWidth);
+      await tab
+        .locator('#commit-wait summary')
+        .evaluate((summary) => summary.closest('details')!.setAttribute('open', ''));
+      const hint = await tab.locator('#commit-wait .scroll-hint').first().boundingBox();
       await tab.close();
+      expect(hint!.height > 0).toBe(width === 400);
       expect(tableOverflow).toBe(0);
       expect(lost!.y).toBeLessThan(900);
       if (width > 1000) expect(kept!.y).toBe(lost!.y);

@@ -1,4 +1,4 @@
-import { mean, sum } from 'd3-array';
+import { least, mean, pairs, sum } from 'd3-array';
 import { nameNodes } from '../../../core/maelstrom/protocol/roles.ts';
 import { Prng } from '../../../core/util/prng.ts';
 import { after, type Script, type ScriptStep } from '../script.ts';
@@ -13,8 +13,8 @@ import {
   type StrategyVerdict,
   selectExplanations,
   settingsFor,
+  type WritePair,
 } from './experiment.ts';
-import { causalSkew } from './schedules.ts';
 
 /** The number of writes in a chain. Each begins after the previous one was acknowledged. */
 const LINKS = 60;
@@ -51,7 +51,7 @@ export function inversionsIn({ events }: Story): number {
   return inversions;
 }
 
-/** Runs chains of writes, and returns the number of inversions and the average time to the acknowledgement. */
+/** Runs chains of writes, and returns them, the number of inversions and the average time to the acknowledgement. */
 function runChains(strategy: Strategy, options: LabOptions, errorMs: number, uncertaintyMs: number) {
   const settings = { ...settingsFor(options), uncertaintyMs };
   const stories = Array.from({ length: CHAINS }, (_, i) =>
@@ -60,7 +60,7 @@ function runChains(strategy: Strategy, options: LabOptions, errorMs: number, unc
   const waits = stories.flatMap(({ writes }) =>
     [...writes.values()].map(({ beganMs, ackedMs }) => ackedMs - beganMs),
   );
-  return { inversions: sum(stories, inversionsIn), latencyMs: mean(waits) ?? 0 };
+  return { stories, inversions: sum(stories, inversionsIn), latencyMs: mean(waits) ?? 0 };
 }
 
 function expectedOf(
@@ -143,13 +143,24 @@ function listExplanations({ skewMs, epsilonMs = skewMs }: LabOptions): Explanati
   ];
 }
 
-/** The same strategy with another assumed uncertainty. */
-function believing(strategy: Strategy, uncertaintyMs: number): Strategy {
+/** Of the runs that the verdict counts, the two consecutive writes whose timestamps rise least, or fall most. */
+function findWorstPair(strategy: Strategy, options: LabOptions): WritePair {
+  const { skewMs, epsilonMs = skewMs } = options;
+  const all = runChains(strategy, options, skewMs, epsilonMs).stories.flatMap((story) => {
+    const writes = story.events.flatMap(({ action }) => (action.type === 'write' ? action : []));
+    return pairs(writes, (first, second) => ({
+      story,
+      first,
+      second,
+      riseMs: second.timestampMs! - first.timestampMs!,
+    }));
+  });
+  const { story, first, second, riseMs } = least(all, (pair) => pair.riseMs)!;
   return {
-    ...strategy,
-    name: `${strategy.name}, ε = ${uncertaintyMs} ms`,
-    createReplica: (setup) =>
-      strategy.createReplica({ ...setup, settings: { ...setup.settings, uncertaintyMs } }),
+    strategy: strategy.name,
+    script: story.script,
+    events: story.events.filter(({ action }) => 'id' in action && [first.id, second.id].includes(action.id)),
+    outOfOrder: riseMs <= 0 ? second.id : null,
   };
 }
 
@@ -161,9 +172,6 @@ export const commitWaitExperiment: Experiment = {
     const timed = options.strategies.filter(({ name }) => ['wall', 'hybrid', 'commit-wait'].includes(name));
     const waiting = timed.filter(({ name }) => name === 'commit-wait');
     const { epsilonMs = options.skewMs } = options;
-    const strategies = waiting.flatMap((strategy) =>
-      [...new Set([epsilonMs, Math.floor(epsilonMs / 8)])].map((ms) => believing(strategy, ms)),
-    );
     const verdicts = timed.map((strategy) => verdictOn(strategy, options));
     const unmeasured = 'This experiment measures only the strategies wall, hybrid and commit-wait.';
     return {
@@ -171,8 +179,8 @@ export const commitWaitExperiment: Experiment = {
       conclusions:
         timed.length === 0 ? [unmeasured] : selectExplanations(verdicts, listExplanations(options)),
       verdicts,
-      // Of two blind writes, one is lost even in the right order. A correction is lost only in the wrong one.
-      stories: causalSkew.run({ ...options, strategies }).stories,
+      stories: [],
+      pairs: timed.map((strategy) => findWorstPair(strategy, options)),
       curves: waiting.flatMap((strategy) => curvesOf(strategy, options)),
     };
   },

@@ -32,9 +32,17 @@ export type LabFinding = {
   readonly verdicts: readonly StrategyVerdict[];
   /** The runs of the script under each strategy, which are drawn side by side. */
   readonly stories: readonly Story[];
+  /** For verdicts that count writes in long runs: two of those writes under each strategy. */
+  readonly pairs?: readonly WritePair[];
   readonly curves: readonly Curve[];
   /** Measurements for the terminal. The first row of a table is its head. */
   readonly tables?: readonly { readonly title: string; readonly rows: readonly (readonly string[])[] }[];
+};
+
+/** The events of two writes of a longer run. The second began after the first was acknowledged. */
+export type WritePair = Pick<Story, 'strategy' | 'script' | 'events'> & {
+  /** The id of the second write, if its timestamp is not the higher one. */
+  readonly outOfOrder: string | null;
 };
 
 /** The outcome of the writes: how good it is, its name in tables, and its meaning. */

@@ -8,9 +8,10 @@ const PADDING = 20;
 const TITLE = 42;
 const TITLE_LETTER = 11;
 
-/** A picture in the page. On a narrow page it scrolls sideways, so that its text stays readable. */
+/** A picture in the page. On a narrow page it scrolls sideways, so that its text stays readable, and says so. */
 export function inPage(drawing: Drawing): string {
-  return `<div class="scroll">${svg(drawing, { style: `min-width:${Math.round(drawing.width * READABLE)}px` })}</div>`;
+  const hint = '<p class="scroll-hint">Scroll sideways for the rest →</p>';
+  return `<div style="--least:${Math.round(drawing.width * READABLE)}px">${hint}<div class="scroll">${svg(drawing, {})}</div></div>`;
 }
 
 /** A picture as a file of its own, on a card with a title. */

@@ -1,6 +1,6 @@
 import { dataElement, htmlDocument } from '../../html/document.ts';
 import { escaped, table } from '../../html/markup.ts';
-import { OUTCOMES, outcomeOf, type StrategyVerdict } from '../experiments/experiment.ts';
+import { OUTCOMES, type StrategyVerdict } from '../experiments/experiment.ts';
 import { EXPERIMENTS } from '../experiments/index.ts';
 import { skewLoss } from '../experiments/schedules.ts';
 import { dataOf, type ExperimentResult, holds, type LabResults } from '../lab.ts';
@@ -9,7 +9,7 @@ import { titleOf } from '../strategies/index.ts';
 import { VECTOR_NOTATION } from '../strategies/strategy.ts';
 import { inPage } from './drawing.ts';
 import { plot } from './plot.ts';
-import { drawStory } from './story-diagram.ts';
+import { drawPair, drawStory } from './story-diagram.ts';
 import { LAB_STYLE } from './style.ts';
 
 /** The report as a self-contained HTML file, for phones and projectors, in light and dark mode. */
@@ -106,16 +106,16 @@ function anchor(experiment: string, strategy: string): string {
  */
 function section({ experiment, finding }: ExperimentResult): string {
   const { name, title } = experiment;
-  const strategies = [...finding.stories, ...finding.verdicts].map(({ strategy }) => strategy);
-  const cards = [...new Set(strategies)].map((strategy) => {
-    const verdict = finding.verdicts.find((one) => one.strategy === strategy);
+  const cards = finding.verdicts.map((verdict) => {
+    const { strategy } = verdict;
     const story = finding.stories.find((one) => one.strategy === strategy);
-    const { kind, word } = OUTCOMES[verdict?.outcome ?? outcomeOf(story!)];
-    const texts = verdict === undefined ? [] : [verdict.summary, ...verdict.evidence];
-    const lines = texts.map((text) => `<li>${escaped(text)}</li>`);
+    const pair = finding.pairs?.find((one) => one.strategy === strategy);
+    const drawing = story ? drawStory(story) : pair && drawPair(pair);
+    const { kind, word } = OUTCOMES[verdict.outcome];
+    const lines = [verdict.summary, ...verdict.evidence].map((text) => `<li>${escaped(text)}</li>`);
     return `<figure id="${anchor(name, strategy)}" class="${kind}">
 <figcaption>${escaped(titleOf(strategy))} <b class="${kind}">${word}${describeSurprise(verdict)}</b></figcaption>
-${story === undefined ? '' : inPage(drawStory(story))}<ul class="note">${lines.join('')}</ul></figure>`;
+${drawing === undefined ? '' : inPage(drawing)}<ul class="note">${lines.join('')}</ul></figure>`;
   });
   const plots = finding.curves.map(
     (curve) => `<figure><figcaption>${escaped(curve.title)}</figcaption>${inPage(plot(curve))}</figure>`,
@@ -129,6 +129,6 @@ ${story === undefined ? '' : inPage(drawStory(story))}<ul class="note">${lines.j
 </section>`;
 }
 
-function describeSurprise(verdict: StrategyVerdict | undefined): string {
-  return verdict === undefined || holds(verdict) ? '' : ` (expected: ${verdict.expected.join(' or ')})`;
+function describeSurprise(verdict: StrategyVerdict): string {
+  return holds(verdict) ? '' : ` (expected: ${verdict.expected.join(' or ')})`;
 }

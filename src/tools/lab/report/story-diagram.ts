@@ -1,6 +1,6 @@
 import { type DiagramNote, drawLamport, type LamportMessage } from '../../html/lamport.ts';
 import type { Drawing } from '../../html/plot.ts';
-import { listDroppedWrites } from '../experiments/experiment.ts';
+import { listDroppedWrites, type WritePair } from '../experiments/experiment.ts';
 import type { Story, StoryEvent } from '../story.ts';
 
 /** Draws a run as a Lamport diagram, with the clock and the stamp of each write. Lost writes are red. */
@@ -8,16 +8,42 @@ export function drawStory(story: Story): Drawing {
   const lanes = selectNodes(story);
   const events = story.events.filter(({ node }) => lanes.includes(node));
   const lost = listDroppedWrites(story).map(({ id }) => id);
-  const skews = lanes.flatMap((lane) => {
-    const skewMs = story.script.skewMs[lane];
-    return skewMs ? [note(0, lane, `clock of ${lane} is off by ${signed(skewMs)} ms`, 'fair')] : [];
-  });
   const entries = [
-    ...skews,
+    ...describeClocks(story, lanes, 0),
     ...events.flatMap((event) => describeEvent(event, events, lost)),
     ...lanes.map((lane) => describeEnd(story, lane)),
   ];
-  return drawLamport({ lanes, entries, formatTime: (timeMs) => `${timeMs} ms` });
+  return drawLamport({ lanes, entries, formatTime });
+}
+
+/** Draws two consecutive writes of a long run, and says whether their timestamps are in order. */
+export function drawPair(pair: WritePair): Drawing {
+  const { script, events, outOfOrder } = pair;
+  const lanes = script.nodes.filter((lane) => events.some(({ node }) => node === lane));
+  const { atMs, node } = events.at(-1)!;
+  const entries = [
+    ...describeClocks(pair, lanes, events[0]!.atMs),
+    ...events.flatMap((event) => describeEvent(event, events, [])),
+    outOfOrder === null
+      ? note(atMs, node, 'the closest stamps are in order', 'end good')
+      : note(atMs, node, `${outOfOrder} is stamped out of order`, 'end bad'),
+  ];
+  return drawLamport({ lanes, entries, formatTime });
+}
+
+function formatTime(timeMs: number): string {
+  return `${timeMs} ms`;
+}
+
+function describeClocks(
+  { script }: Pick<Story, 'script'>,
+  lanes: readonly string[],
+  timeMs: number,
+): DiagramNote[] {
+  return lanes.flatMap((lane) => {
+    const skewMs = script.skewMs[lane];
+    return skewMs ? [note(timeMs, lane, `clock of ${lane} is off by ${signed(skewMs)} ms`, 'fair')] : [];
+  });
 }
 
 /**

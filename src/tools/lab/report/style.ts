@@ -46,7 +46,11 @@ td small { display: none; }
 .cards { display: grid; grid-template-columns: repeat(auto-fill, minmax(min(100%, 36rem), 1fr)); gap: 1.2rem; }
 .demonstration figcaption { flex-direction: column; }
 figure:target { outline: 3px solid var(--accent); outline-offset: 3px; }
-figure svg { width: 100%; height: auto; display: block; }
+figure svg { width: 100%; min-width: var(--least); height: auto; display: block; }
+figure > div { container-type: inline-size; }
+/* It has a height only if its picture is wider than the figure. */
+.scroll-hint { max-height: clamp(0px, (var(--least) - 100cqw) * 100, 2em); margin: 0; overflow: hidden;
+  color: var(--soft); font-size: 0.8rem; text-align: right; }
 figure svg:has(.lamport) { max-width: 36rem; }
 figure .note { margin: 0.8rem 0 0.4rem; padding-left: 1.2rem; font-size: 1rem; line-height: 1.4; }
 ${PICTURES}`;
