@@ -281,7 +281,7 @@ function followUp(
     ...describeEnvironment(options),
     ...formatCommands(options, listFlags(given)),
     ...(shrunk?.options ? [`smallest: ${replayCommand(shrunk.options, '--no-shrink')}`] : []),
-    ...(link === null ? [] : [`watch: ${page}#${link}`]),
+    ...(link === null ? [] : [`watch: ${page}#${link}&failure=${diagnosis.t}`]),
   ];
   printDetail(given, `${details.join('\n')}\n`);
   print(fitSentence(failureLine(options, diagnosis)));

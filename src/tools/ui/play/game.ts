@@ -47,8 +47,10 @@ export class Game {
   /** What the player has done during a seek. It happens when the session has arrived. */
   #waiting: (() => void)[] = [];
   #pausesMs = NEVER;
+  readonly #link: Pick<PlaygroundLink, 'options' | 'failureMs'>;
 
-  constructor({ options, atMs }: Omit<PlaygroundLink, 'story'>) {
+  constructor({ options, atMs, failureMs }: Omit<PlaygroundLink, 'story' | 'scene'>) {
+    this.#link = { options, failureMs };
     this.session = new PlaySession(options);
     this.furthest = this.session;
     this.soughtMs = atMs;
@@ -65,6 +67,11 @@ export class Game {
   /** The time of the next move, in milliseconds. */
   get shownMs(): number {
     return this.soughtMs === null || this.soughtMs === NEVER ? this.session.nowMs : this.soughtMs;
+  }
+
+  /** The time of the failure according to the link, until a move changes the run. */
+  get announcedFailureMs(): number | undefined {
+    return this.session.options === this.#link.options ? this.#link.failureMs : undefined;
   }
 
   /** Whether the end of the run is being simulated, or is too far away for that. Free play has no end to show. */

@@ -87,7 +87,7 @@ export const SENTENCES: { readonly [state: string]: { readonly [transition: stri
     'always isEstablished': 'may serve reads now, because an entry of its own term is committed.',
   },
   'raft.leader.serving': {
-    'turn.ended': '~sends its followers what they lack, and asks them to confirm reads.',
+    'turn.ended': '~sends its followers what they lack, or a heartbeat for waiting reads.',
     'quorum.timeout hasStalledDisk': 'hands over, because its disk is much slower than the others.',
     'transfer.requested isTransferable': 'hands over, because an operator asks for it.',
     'change.requested mayChange': 'begins a membership change, because no other one is in progress.',

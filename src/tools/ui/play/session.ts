@@ -134,7 +134,9 @@ export class PlaySession {
   }
 
   /** The responses to new entries and to heartbeats are the same message. Only its index shows the difference. */
-  #textOf({ src, body }: Transit): string {
+  #textOf({ src, body: sent }: Transit): string {
+    // With this bug, no read waits for a round, so its messages are only heartbeats.
+    const body: Transit['body'] = this.options.bug === 'stale-read' ? { ...sent, round: 0 } : sent;
     if (body.type !== 'append.response' || body.success !== true) return messageText(body);
     const isNew = this.#acknowledged.get(src) !== body.index;
     this.#acknowledged.set(src, body.index);

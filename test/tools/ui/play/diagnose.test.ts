@@ -1,6 +1,7 @@
 import { readFileSync } from 'node:fs';
 import { afterEach, expect, it, vi } from 'vitest';
 import { simCommand } from '../../../../src/tools/cli/sim.ts';
+import { findFailedMs } from '../../../../src/tools/shrink/failure.ts';
 import { createRun } from '../../../../src/tools/simulator/task.ts';
 import { readLink } from '../../../../src/tools/ui/play/link.ts';
 import { runCommand } from '../../../support/command.ts';
@@ -38,7 +39,11 @@ it.each(PLANTED.slice(SOAK ? 0 : 1, 2))(
     const repeated = await runCommand(simCommand, smallest.replaceAll("'", '').split(' '));
     expect(listSteps(repeated.stdout)).toEqual(listSteps(stdout));
     const [, watched = ''] = /^watch: https:\/\/example.org\/play\/#(\S+)$/m.exec(stdout) ?? [];
-    const { failure, faults } = createRun(readLink(watched).options).run();
+    const { options, failureMs } = readLink(watched);
+    const run = createRun(options);
+    const result = run.run();
+    const { failure, faults } = result;
+    expect(failureMs).toBeCloseTo(findFailedMs(run, result), 2);
     expect(failure).toContain(property);
     expect(faults.length).toBeLessThan(Number(/shrunk from (\d+) faults/.exec(stdout)?.[1]));
   },

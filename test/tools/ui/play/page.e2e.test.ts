@@ -252,10 +252,11 @@ describe.skipIf(executable === null)('the page, in a browser', () => {
     await page.locator('[data-member=n2] .name').dblclick();
     await button('Kill').click();
     await button('Restart').waitFor();
+    // The second click of a double click does not press the button that has replaced the first.
     await clickAgain(page);
     await button('Clock +5 s').dblclick();
     await expect.poll(() => page.url(), SOON).toContain('1500:clock:n2:10000');
-    expect(page.url()).toContain('1500:kill:n2,1500:start:n2,1500:clock:n2:5000');
+    expect(page.url()).toContain('1500:kill:n2,1500:clock:n2:5000');
 
     await page.getByLabel('time').click({ position: { x: 30, y: 5 } });
     await says('.now', /^0\.[01]\d\d s$/);
@@ -374,13 +375,12 @@ describe.skipIf(executable === null)('the page, in a browser', () => {
       await button(`Deselect ${node}`).waitFor();
       for (const label of labels) await button(label).click();
     };
-    await act('n1', 'Clock +5 s', 'Write');
-    await says('.details', 'write 2: ok');
-    await act('n2', 'Write');
-    await says('.details', 'write 3: ok');
-    await says('.told', 'set its clock back');
-
-    await button('Again').click();
+    for (const label of ['Clock +5 s', 'Kill']) {
+      await act('n2', label);
+      await says('.told', 'Press Again');
+      await button('Again').click();
+      await says('.told', 'set its clock back');
+    }
     await act('n2', 'Write');
     await says('.details', 'write 2: ok');
     await button('Clock −5 s').click();
@@ -394,6 +394,46 @@ describe.skipIf(executable === null)('the page, in a browser', () => {
     await says('.told', 'Press Again');
     await button('Again').click();
     await says('.told', storyNamed(id).question.hint);
+  });
+
+  it('keeps its scene in a reload, takes a double click as one, and has its clock in sight on a phone', async () => {
+    const { scenes, question } = storyNamed('minority');
+    await open('#story=minority&scene=3', { viewport: { width: 400, height: 700 } });
+    await says('.told', scenes[2]!.text);
+    const clock = (await page.locator('.now').boundingBox())!;
+    expect(clock.y + clock.height).toBeLessThan(700);
+    await button('Next').click();
+    await page.waitForURL(/scene=4$/);
+    seen.requests.length = 0;
+    await page.reload();
+    await says('.told', scenes[3]!.text);
+    await button('Next').click();
+    await says('.told', question.hint);
+    await clickAgain(page);
+    await button(/^n2: /).press('Enter');
+    await button('Kill').click();
+    await says('.told', 'Press Again');
+    expect(await page.locator('.notes').first().textContent()).not.toContain('The network is cut');
+
+    await follow('t=1500');
+    await button('Did I break it?').click();
+    await button('Play on').waitFor();
+    await clickAgain(page);
+    await button('Share').click();
+    expect(await page.getByLabel('This link').inputValue()).not.toContain('time-limit=300');
+  });
+
+  it('goes to a failure at the time that the link gives, and shows its operations with their key', async () => {
+    const { options, fromMs } = clipsOf(storyNamed('stale-read')).at(-1)!;
+    const failing = new PlaySession(options, fromMs).play(['read:n1']).options;
+    // This run is too long to end during the test.
+    await open(`#${linkOf({ ...failing, seconds: 86_000, keys: 2 })}&t=0&failure=${fromMs}`);
+    await button(/^Go to the failure/).click();
+    await says('.notes', /“read” to n1\. \(key \d+\)/);
+    expect(await page.locator('.verdict').count()).toBe(0);
+    await follow(`${linkOf({ ...failing, seconds: 3 })}&run=1`);
+    await says('.verdict h3', /on key \d+ contradict/);
+    await says('.operations', /write 2.*read -> 1/);
   });
 
   it('shows the failure of a long run', async () => {

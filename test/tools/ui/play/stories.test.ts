@@ -74,7 +74,7 @@ it('with correct clocks, no two writes solve the question about clocks', () => {
 it('the hint about clocks ends with an answer or with "start again", whatever has happened before', () => {
   const story = storyNamed('clocks');
   const clip = clipsOf(story).at(-1)!;
-  for (const before of [[], ['write:n1'], ['write:n2'], ['clock:n2:5000', 'write:n2']])
+  for (const before of [[], ['write:n1'], ['write:n2']])
     for (const waitMs of [0, 200, 6000]) {
       const session = new PlaySession(clip.options, clip.fromMs).play(before);
       session.advance(clip.fromMs + waitMs);
@@ -82,4 +82,29 @@ it('the hint about clocks ends with an answer or with "start again", whatever ha
       session.play(story.question.solution).advance(session.nowMs + 1000);
       expect(judgeAnswer(story.question, clip, session), `${before} and ${waitMs} ms`).not.toBe('open');
     }
+});
+
+it.each([
+  ['minority', ['kill:n1']],
+  ['minority', ['kill:n1', 'start:n1']],
+  ['clocks', ['kill:n2']],
+  ['clocks', ['clock:n2:5000']],
+])('the question of %s says to start again after %s, whatever follows', (id, moves) => {
+  const story = storyNamed(id);
+  const clip = clipsOf(story).at(-1)!;
+  const session = new PlaySession(clip.options, clip.fromMs).play(moves);
+  expect(judgeAnswer(story.question, clip, session)).toBe('missed');
+  session.play(story.question.solution).advance(session.nowMs + 2500);
+  expect(judgeAnswer(story.question, clip, session)).toBe('missed');
+});
+
+it('shows a leader that asks "do I lead?" only without the bug that removes this check', () => {
+  const { options, fromMs } = clipsOf(storyNamed('stale-read'))[1]!;
+  const listWords = (session: PlaySession) => {
+    const words = new Set<string>();
+    session.advance(fromMs + 200, () => session.transits.some(({ text }) => !words.add(text)));
+    return [...words].filter((text) => ['do I lead?', 'you do'].includes(text));
+  };
+  expect(listWords(new PlaySession(options, fromMs))).toEqual(['do I lead?', 'you do']);
+  expect(listWords(new PlaySession({ ...options, bug: 'stale-read' }, fromMs))).toEqual([]);
 });

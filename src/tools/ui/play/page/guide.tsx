@@ -4,13 +4,15 @@ import type { Reading } from '../game.ts';
 import { STORIES } from '../stories/index.ts';
 import type { Props } from './view.ts';
 
-const MISSED = 'The moment for that has passed. Press Again to start again.';
+const MISSED = 'This attempt can no longer answer the question. Press Again to start again.';
 
 /** The text beside the picture: a scene of a story, or what the player can do. */
 export function Guide(props: Props) {
   const { game } = props;
   if (game.reading !== null) return <Scene {...props} reading={game.reading} />;
   const { options } = game.session;
+  // A click does what the button says, even if the game has moved on since it was drawn.
+  const { takesMoves } = game;
   const isPlayground = options.opsPerSecond === 0;
   return (
     <section class="card">
@@ -58,8 +60,8 @@ export function Guide(props: Props) {
           <a class="main" href={`#story=${STORIES[0]?.id}`}>
             Start the tour
           </a>
-          <button type="button" onClick={() => (game.takesMoves ? game.finish() : game.prolong())}>
-            {game.takesMoves ? 'Did I break it?' : 'Play on'}
+          <button type="button" onClick={() => (takesMoves ? game.finish() : game.prolong())}>
+            {takesMoves ? 'Did I break it?' : 'Play on'}
           </button>
           <a href="#seed=210&workload=lin-kv&nodes=5&time-limit=3&nemesis=partition@1&bug=blind-vote&run=1">
             See a bug

@@ -1,6 +1,7 @@
 import type { StateValue } from '../../../../core/trace/format.ts';
 import { formatSeconds } from '../../../../core/util/format.ts';
 import { inWords } from '../../../../core/util/usage.ts';
+import { show } from '../../../histories/json.ts';
 import type { SimulatedHost } from '../../../simulator/host.ts';
 import { COLUMNS, LogGrid } from '../../inspect/page/log-grid.tsx';
 import { Overview } from '../../inspect/page/overview.tsx';
@@ -150,6 +151,9 @@ export function Notes({
           </button>
           <span>
             {note.text}{' '}
+            {note.event?.key === undefined || game.session.options.keys === 1 ? null : (
+              <span class="quiet">(key {show(note.event.key)})</span>
+            )}
             {note.rule ? (
               <button type="button" class="code" onClick={() => showCode(note)}>
                 code

@@ -17,15 +17,15 @@ let game: Game | null = null;
 /** The options that the address of the page stands for. */
 let addressed: unknown = null;
 
-/** The address of the game, and the moment or the scene at which the player has left each earlier one. */
+/** The address of the game, and the moment at which the player has left each earlier one. */
 let address = '';
-const left = new Map<string, { readonly atMs: number; readonly scene: number }>();
+const left = new Map<string, number>();
 
 function open(): void {
   if (game !== null) {
-    const { session, soughtMs, reading } = game;
+    const { session, soughtMs } = game;
     const atMs = soughtMs ?? (session.run.isOver ? Number.POSITIVE_INFINITY : session.nowMs);
-    left.set(address, { atMs, scene: reading?.index ?? 0 });
+    left.set(address, atMs);
   }
   address = location.hash;
   // Only Back and Forward lead to an entry of the history that has a state.
@@ -37,9 +37,9 @@ function open(): void {
   try {
     const link = readLink(text);
     const story = link.story === null ? null : storyNamed(link.story);
-    game = new Game({ ...link, atMs: earlier?.atMs ?? link.atMs });
+    game = new Game({ ...link, atMs: earlier ?? link.atMs });
     addressed = link.options;
-    if (story !== null) game.read(story, earlier?.scene ?? 0);
+    if (story !== null) game.read(story, Math.min(link.scene, story.scenes.length));
     if (text === '' && earlier === undefined) {
       game.session.advance(OPENING_MS);
       game.isPlaying = !matchMedia('(prefers-reduced-motion: reduce)').matches;
@@ -52,22 +52,39 @@ function open(): void {
   publish();
 }
 
-/** Puts the trace hash of a finished run on the `html` element, and the moves of the player into the address. */
+/** Puts the trace hash of a finished run on the `html` element, and the player's moves or scene into the address. */
 function publish(): void {
   const { dataset } = document.documentElement;
   const hash = game?.session.result?.traceHash;
   if (hash === undefined) delete dataset.traceHash;
   else if (dataset.traceHash !== hash) dataset.traceHash = hash;
-  if (game === null || game.reading !== null || game.session.options === addressed) return;
+  if (game === null || game.session.options === addressed) return;
   // The page may not have heard yet that the player has followed a link.
   if (location.hash !== address) return;
   addressed = game.session.options;
-  history.replaceState({}, '', addressOf(game));
+  const { story, index = 0 } = game.reading ?? {};
+  const scene = index === 0 ? '' : `&scene=${index + 1}`;
+  history.replaceState({}, '', story === undefined ? addressOf(game) : `#story=${story.id}${scene}`);
   address = location.hash;
+}
+
+/** The second click of a double click must not press a button that has taken the place of the first one. */
+function ignoreStrayClicks(): void {
+  let pressed: string | null | undefined;
+  const check = (event: MouseEvent) => {
+    const label = (event.target as Element).closest('button, a')?.textContent;
+    if (event.detail <= 1) pressed = label;
+    else if (label !== undefined && label !== pressed) {
+      event.preventDefault();
+      event.stopPropagation();
+    }
+  };
+  addEventListener('click', check, { capture: true });
 }
 
 open();
 keepFocus();
+ignoreStrayClicks();
 addEventListener('hashchange', open);
 let lastMs = 0;
 requestAnimationFrame(function next(nowMs) {

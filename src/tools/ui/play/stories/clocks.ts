@@ -89,6 +89,7 @@ export const clocks: Story = {
     hint: 'Select n2, set its clock back, and write there.',
     back: 0,
     waitsFor: 'write',
+    forbids: ({ verb, amount }) => verb === 'kill' || (verb === 'clock' && amount! > 0),
     isSolved: (session) => listSlowWrites(session).some((write) => isLost(session, write)),
     // The reader has followed the hint, but the old value is too old, or the node has stamped a later write itself.
     isMissed: (session) => listSlowWrites(session).some(({ ok }) => ok.timeMs + SPREAD_MS < session.nowMs),

@@ -50,6 +50,7 @@ export const minority: Story = {
   question: {
     text: 'Can you silence the whole cluster without killing a node?',
     hint: 'Drag across links to cut them. No node may keep two links.',
+    forbids: ({ verb }) => verb === 'kill',
     isSolved: all(hasNoLeader, hasNoMajority, waited(500)),
     solution: [...cutsBetween(['n1', 'n2'], ['n3', 'n4', 'n5']), ...cutsBetween(['n3', 'n4'], ['n5'])],
     answer:

@@ -1,3 +1,4 @@
+import type { Move } from '../../../simulator/moves.ts';
 import { parsePlaygroundOptions } from '../link.ts';
 import { PlaySession } from '../session.ts';
 import type { Fact } from './facts.ts';
@@ -30,6 +31,8 @@ export type Question = Start & {
   readonly isSolved: Fact;
   /** The moment for the solution has passed (default: never). */
   readonly isMissed?: Fact;
+  /** A move that breaks the conditions of the question. The reader then has to start again. */
+  readonly forbids?: (move: Move) => boolean;
   /** Moves that solve it. */
   readonly solution: readonly string[];
   readonly answer: string;
@@ -93,6 +96,8 @@ export function judgeAnswer(
     given.every((move, at) => move === moves[at]) && (moves[given.length]?.atMs ?? fromMs) >= fromMs;
   if (!isIntact) return 'missed';
   if (session.nowMs < fromMs) return 'open';
+  const made = moves.slice(given.length).filter(({ atMs }) => atMs <= session.nowMs);
+  if (made.some((move) => question.forbids?.(move))) return 'missed';
   if (question.isSolved(session)) return 'solved';
   return session.run.isOver || question.isMissed?.(session) ? 'missed' : 'open';
 }
