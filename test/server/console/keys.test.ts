@@ -24,7 +24,8 @@ describe.skipIf(executable === null)('the keys of the console', () => {
 
   /** Writes values to a new node, and opens their key through the list. */
   async function openKey(options: NodeOptions, ...values: string[]) {
-    const { url } = await startConflictNode(options);
+    // Each request passes a hook, as in an application with its own users.
+    const { url } = await startConflictNode({ authorize: () => true, ...options });
     const cluster = connect(url, { deadlineMs: PATIENT.timeout, timeoutMs: PATIENT.timeout });
     for (const value of values) await cluster.put(KEY, value);
     await page.goto(`${url}/ui/`);
@@ -259,7 +260,8 @@ describe.skipIf(executable === null)('the keys of the console', () => {
   });
 
   it("shows a key's lease, and a write keeps it", async () => {
-    const cluster = await openKey({ workload: undefined, mode: undefined }, 'milk');
+    // A hook would hide the lease.
+    const cluster = await openKey({ workload: undefined, mode: undefined, authorize: undefined }, 'milk');
     const lease = await cluster.lease({ ttlMs: 7_200_000, keepAlive: false });
     for (const key of [KEY, 'other']) await cluster.put(key, 'rice', { lease: lease.id });
     await lights('lease.granted');

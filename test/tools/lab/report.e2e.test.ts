@@ -48,7 +48,7 @@ describe('the report of the lab', () => {
         "tombstone 060206554c3187c9",
         "metadata 10c831643f6eff0d",
         "siblings 783c0360527d5810",
-        "commit-wait ec2f47c99b01b7d4",
+        "commit-wait 592dfa8e7579bb56",
         "amnesia f198768de8d8dee5",
       ]
     `);
