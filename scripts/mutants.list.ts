@@ -1516,7 +1516,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: 'rate: each leader counts only its own starts',
     file: 'src/server/actors/owner/rates.ts',
-    search: 'this.#deps.startLog?.read(id) ?? []',
+    search: 'this.#deps.startLog?.read(identifyWindow(rateId, key)) ?? []',
     replace: '[] as StartCount[]',
     test: 'test/server/testing/simulator/source-options.test.ts',
     title: 'a rate holds in every window',
@@ -1525,7 +1525,7 @@ export const MUTANTS: readonly Mutant[] = [
     name: 'rate: each worker counts only its own starts',
     file: 'src/server/stores/postgres/permits.ts',
     search: 'encodeRequest(entry, mayClaim,',
-    replace: 'encodeRequest({ ...entry, source: this.#session.id }, mayClaim,',
+    replace: 'encodeRequest({ ...entry, concurrencyKey: this.#session.id }, mayClaim,',
     test: 'test/server/stores/postgres/permits.test.ts',
     title: 'counts for all workers, in every window',
   },

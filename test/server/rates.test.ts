@@ -17,6 +17,7 @@ function createJob(options: object, run: (job: Job) => Promise<void> = async () 
     meta: { sources: { send: options } },
     context: ({ input }) => input,
     initial: 'running',
+    on: { CANCEL: '.done' },
     states: {
       running: { invoke: { src: 'send', input: ({ context }) => context, onDone: 'done', onError: 'done' } },
       done: {},
@@ -87,6 +88,68 @@ it('holds through a restart, also for deleted actors, and leaves the rest of the
   expect(shown()).toBe('a1@0 a2@0 a3@1800000');
   await node.advance(HOUR_MS / 40);
   expect(shown()).toContain('a4@');
+});
+
+it('gives back the start of an attempt that ends before it is committed', async () => {
+  const { node, create, shown } = await start({ rate: { starts: 1, periodMs: HOUR_MS } });
+  const cancel = async (n: number) => {
+    await Promise.all([create('a', n), node.send('job', `a${n}`, { type: 'CANCEL' })]);
+  };
+  await cancel(1);
+  await node.restart();
+  await cancel(2);
+  await create('a', 3);
+  expect(shown()).toBe('a3@0');
+});
+
+it('keeps its count through deploys that give it a name, move it to another promise, and take the name away', async () => {
+  let calls = 0;
+  const rate = { starts: 2, periodMs: HOUR_MS };
+  const build = (limitName?: string) => createJob({ rate, limitName }, async () => void calls++);
+  await using node = await startTestNode({ actors: { a: build(), b: build() } });
+  await node.create('a', '1', { input: {} as Job });
+  await node.restart({ actors: { a: build('mail'), b: build('mail') } });
+  for (const id of ['1', '2']) await node.create('b', id, { input: {} as Job });
+  await node.advance(0);
+  expect(calls).toBe(2);
+  await node.advance(1.1 * HOUR_MS);
+  await node.create('b', '3', { input: {} as Job });
+  for (const limitName of ['mail', undefined]) {
+    await node.restart({ actors: { a: build(limitName) } });
+    await node.create('a', `${limitName}`, { input: {} as Job });
+    await node.advance(0);
+    expect(calls).toBe(4);
+  }
+});
+
+it('counts one promise for each of its rates and names, and with the only name that it has', async () => {
+  const send = fromPromise(async () => {});
+  const build = (starts: number, limitName?: string) =>
+    setup({ actors: { send } }).createMachine({
+      meta: { sources: { send: { rate: { starts, periodMs: HOUR_MS }, limitName } } },
+      initial: 'running',
+      states: { running: { invoke: { src: 'send', onDone: 'done' } }, done: {} },
+    });
+  const actors = { a: build(1, 'a'), b: build(1, 'b'), c: build(2, 'c'), d: build(2) };
+  await using node = await startTestNode({ actors });
+  const done: string[] = [];
+  for (const id of ['1', '2'])
+    for (const type of ['a', 'b', 'c', 'd'] as const) {
+      await node.create(type, id);
+      if ((await node.get(type, id))!.value === 'done') done.push(type + id);
+    }
+  expect(done).toEqual(['a1', 'b1', 'c1', 'd1']);
+});
+
+it.each([
+  [{ rate: { starts: 2, periodMs: 1000 } }, 'a rate of 2 in 1000 ms and no concurrency'],
+  [{ concurrency: 4 }, 'no rate and a concurrency of 4'],
+  [{ concurrency: 3, concurrencyKey: String }, 'no rate and a concurrency of 3 for each key'],
+])('refuses a name with two limits: %j', async (other, text) => {
+  const [a, b] = [{ concurrency: 3 }, other].map((options) => createJob({ ...options, limitName: 'mail' }));
+  await expect(startTestNode({ actors: { a: a!, b: b! } })).rejects.toThrow(
+    `the limit "mail" has no rate and a concurrency of 3 in a/send, but ${text} in b/send`,
+  );
 });
 
 it.each([

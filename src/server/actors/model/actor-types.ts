@@ -12,9 +12,11 @@ import { describeSpawns, describeState } from './declarations.ts';
 import type { ChildIndex } from './details.ts';
 import { type Environment, REAL_ENVIRONMENT } from './environment.ts';
 import { type Indexes, type IndexFunction, readIndexes } from './indexes.ts';
+import { type MachineName, nameMachines } from './machine-names.ts';
 import { buildChain, isLaterVersion, type Migrate, type MigrationChain } from './migration.ts';
 import { type ChildRecord, nameOf, splitName } from './record.ts';
 import { readSchemas, type Schemas } from './schemas.ts';
+import { assignCounters, type Counters } from './shared-limits.ts';
 import { checkSources, type DefinedSource, type SourceOptions } from './sources.ts';
 import { Codec, type StoredClass } from './values.ts';
 import {
@@ -154,11 +156,15 @@ export class ActorTypes {
   readonly fingerprint: number;
   readonly #types = new Map<string, ActorType>();
   readonly #sources = new Map<AnyStateMachine | undefined, Map<string, DefinedSource>>();
+  readonly #machineNames: ReadonlyMap<AnyStateMachine | undefined, MachineName>;
+  /** The counters of the sources that have a limit, by their names. */
+  readonly #counters: ReadonlyMap<string, Counters>;
   readonly #inlineLogics = new WeakMap<AnyStateMachine, ReadonlyMap<string, AnyActorLogic>>();
 
   /**
    * @param machines the machines to register. Machines with the same name are treated as versions of one actor type
-   * @throws UsageError if two machines have the same name and version, or `meta` has an invalid value
+   * @throws UsageError if two machines have the same name and version, `meta` has an invalid value, or the limits
+   * under one `limitName` differ
    */
   constructor(machines: readonly NamedMachine[], environment = REAL_ENVIRONMENT) {
     this.environment = environment;
@@ -179,6 +185,10 @@ export class ActorTypes {
         checkInitialStates(part);
       }
     }
+    this.#machineNames = nameMachines(this.all, this.#listSpawnableMachines(), listChildren);
+    this.#counters = assignCounters(
+      [...this.#machineNames].flatMap(([machine, name]) => listConfiguredSources(machine!, name)),
+    );
     this.fingerprint = hash(
       0,
       JSON.stringify(this.#listKnownMachines().map((one) => this.#describeForFingerprint(one))),
@@ -256,13 +266,13 @@ export class ActorTypes {
     const name = sourceNameOf(child);
     const sourcesOfMachine = this.#sources.get(machine) ?? new Map<string, DefinedSource>();
     const isPromise = kind === 'promise';
-    const source = sourcesOfMachine.get(`${kind} ${name}`) ?? {
-      ...(isPromise && (machine?.config.meta as DurableMeta | undefined)?.sources?.[name]),
-      name: `${machine === root ? type : machine?.id}/${name}`,
-      isPromise,
-    };
-    this.#sources.set(machine, sourcesOfMachine.set(`${kind} ${name}`, source));
-    return source;
+    this.#sources.set(machine, sourcesOfMachine);
+    return sourcesOfMachine.getOrInsertComputed(`${kind} ${name}`, () => {
+      const fullName = `${this.#machineNames.get(machine)?.name ?? machine?.id}/${name}`;
+      const options = (machine?.config.meta as DurableMeta | undefined)?.sources?.[name];
+      const counters = this.#counters.get(fullName);
+      return { ...(isPromise && { ...options, ...(counters && { counters }) }), name: fullName, isPromise };
+    });
   }
 
   /** Like `findSource`, but it also works without the user's code. Returns undefined below an inline `spawn`. */
@@ -292,16 +302,23 @@ export class ActorTypes {
    */
   #listInlineLogics(parent: AnyStateMachine): ReadonlyMap<string, AnyActorLogic> {
     if (this.#inlineLogics.has(parent)) return this.#inlineLogics.get(parent)!;
-    const knownMachines = this.#listKnownMachines();
-    const unique = knownMachines.filter(
-      (candidate) => !knownMachines.some((other) => other !== candidate && other.id === candidate.id),
-    );
+    const unique = this.#listUniqueMachines();
     const logics = new Map<string, AnyActorLogic>([
       ...this.all.map(({ name, exported }) => [`${INLINE_PREFIX}type ${name}`, exported] as const),
       ...unique.map((machine) => [`${INLINE_PREFIX}machine ${machine.id}`, machine] as const),
       ...listSpawnedLogics(parent).map(([location, logic]) => [INLINE_SPAWN + location, logic] as const),
     ]);
     return this.#inlineLogics.getOrInsert(parent, logics);
+  }
+
+  /** Lists the machines that a function can pass to `spawn`. */
+  #listSpawnableMachines(): readonly AnyStateMachine[] {
+    return [...this.all.map(({ exported }) => exported), ...this.#listUniqueMachines()];
+  }
+
+  #listUniqueMachines(): readonly AnyStateMachine[] {
+    const byId = Map.groupBy(this.#listKnownMachines(), ({ id }) => id);
+    return [...byId.values()].flatMap((machines) => (machines.length === 1 ? machines : []));
   }
 
   #listKnownMachines(): readonly AnyStateMachine[] {
@@ -440,6 +457,25 @@ function listSources(machine: AnyStateMachine) {
   return [...named, ...inline].map(({ name, src }) => [name, findInvokedLogic(machine, src), src] as const);
 }
 
+/** Lists the sources that have options, with their full names. */
+function listConfiguredSources(machine: AnyStateMachine, { name, formerNames }: MachineName) {
+  const logics = new Map(listSources(machine).map(([key, logic]) => [key, logic]));
+  const { sources = {} } = (machine.config.meta ?? {}) as DurableMeta;
+  return Object.entries(sources).map(([key, options]) => ({
+    name: `${name}/${key}`,
+    formerNames: formerNames.map((former) => `${former}/${key}`),
+    logic: logics.get(key),
+    options,
+  }));
+}
+
+function listChildren(machine: AnyStateMachine): readonly (readonly [name: string, AnyStateMachine])[] {
+  return [...listSources(machine), ...listSpawnedLogics(machine)].flatMap(([name, logic]) => {
+    const child = machineOf(logic);
+    return child === null ? [] : [[name, child] as const];
+  });
+}
+
 function sourceNameOf({ id, src }: ChildRecord): string {
   return isInlineSrc(src) ? id : src;
 }
@@ -461,12 +497,7 @@ function listSourceLimits(root: AnyStateMachine): readonly SourceLimits[] {
 /** Returns a machine and every machine that it can invoke or spawn, directly or indirectly. */
 export function listMachines(root: AnyStateMachine): readonly AnyStateMachine[] {
   const machines = new Set([root]);
-  for (const machine of machines) {
-    for (const [, logic] of [...listSources(machine), ...listSpawnedLogics(machine)]) {
-      const child = machineOf(logic);
-      if (child !== null) machines.add(child);
-    }
-  }
+  for (const machine of machines) for (const [, child] of listChildren(machine)) machines.add(child);
   return [...machines];
 }
 

@@ -3,11 +3,12 @@ import type { Rate } from '../../../client/wire/waits.ts';
 import { isPrimitive } from '../../../core/util/containers.ts';
 import { inWords, UsageError } from '../../../core/util/usage.ts';
 import { isFields } from '../../../core/wire/values.ts';
+import type { Counters } from './shared-limits.ts';
 import { detectInvocationKind } from './xstate.ts';
 
 /**
  * An entry of `meta.sources`: the concurrency, rate, timeout and retry options for one promise actor (a "source"). Plain
- * XState ignores these options.
+ * XState ignores these options. Sources with the same promise logic and the same limits count together, in any machine.
  *
  * @example
  * meta: { sources: { charge: { concurrency: 20, timeoutMs: 10_000, retries: 5 } } } satisfies DurableMeta
@@ -26,6 +27,14 @@ export type SourceOptions = {
    * { rate: { starts: 25, periodMs: 1000 } }
    */
   readonly rate?: Rate;
+  /**
+   * Lets different promises share a `rate` and a `concurrency`, in any machine. All sources with this name must have the
+   * same limits, or the node does not start. Different names keep the limits of one promise logic apart.
+   *
+   * @example
+   * { limitName: 'mail provider', rate: { starts: 25, periodMs: 1000 } }
+   */
+  readonly limitName?: string;
   /**
    * Returns the group of an invocation, such as its tenant. `concurrency` and `rate` then count for each key, and the keys
    * take turns for the source's slots. The function must be pure. If it throws, the invocation fails with that error.
@@ -60,8 +69,10 @@ export type SourceOptions = {
 
 /** An actor logic that a machine invokes or spawns, with its options. Only the executor has it. */
 export type DefinedSource = SourceOptions & {
-  /** The source's name in the form `machine/logic`, such as `order/charge`. */
+  /** The source's name in the form `machine/logic`, such as `order/charge`. See `nameMachines`. */
   readonly name: string;
+  /** Set if it has a `rate` or a `concurrency`. */
+  readonly counters?: Counters;
   /**
    * Whether the logic is a promise. Concurrency limits apply only to promises, since callbacks and observables can run
    * indefinitely.
@@ -107,6 +118,7 @@ const OPTION_CHECKS: {
     isRate,
     `{ starts, periodMs }, with whole numbers from 1 to ${MAX_RATE.starts} and from 1 to ${MAX_RATE.periodMs} (seven days)`,
   ],
+  limitName: [(value) => typeof value === 'string' && value !== '', 'a name, such as "mail provider"'],
   concurrencyKey: [(value) => typeof value === 'function', 'a function that gets the input'],
   timeoutMs: DURATION_CHECK,
   retries: [(value) => isIntegerFrom(value, 0) || value === Infinity, 'a whole number from 0, or Infinity'],

@@ -84,8 +84,8 @@ export class Invocations {
       this.#arrivals = new Arrivals(deps.wallMs());
       this.#rates = new Rates({
         ...deps,
-        onRoom: (source, key) => {
-          this.#slots.review(source, key);
+        onRoom: (rateId, key) => {
+          this.#slots.review(rateId, key);
           this.#dispatch();
         },
       });
@@ -142,7 +142,7 @@ export class Invocations {
 
   /** The number of running and waiting invocations, keyed by the name of the invoked logic. */
   get counts(): Backlog['sources'] {
-    const counts = new Map(this.#slots.sources.map(({ name }) => [name, { running: 0, waiting: 0 }]));
+    const counts = new Map(this.#sources.values().map(({ name }) => [name, { running: 0, waiting: 0 }]));
     for (const { open } of this.#actors.values()) {
       for (const { source, phase } of open.values()) {
         const count = counts.get(source.name) ?? { running: 0, waiting: 0 };
@@ -501,10 +501,20 @@ export class Invocations {
   }
 
   #takeStart(open: OpenInvocation): void {
-    const { source, concurrencyKey = null, actor } = open;
+    const { source, concurrencyKey = null, actor, child } = open;
     open.holdsStart = true;
     this.#rates?.take(source, concurrencyKey, actor.name);
-    this.#slots.review(source.name, concurrencyKey);
+    this.#deps.permits?.setUsed(actor.name, child.key, true);
+    this.#slots.review(source.counters!.rate.id, concurrencyKey);
+  }
+
+  /** Gives back the start of an attempt that has ended before it was committed. */
+  #returnStart(open: OpenInvocation): void {
+    const { source, concurrencyKey = null, actor, child } = open;
+    open.holdsStart = false;
+    this.#rates?.giveBack(source, concurrencyKey, actor.name);
+    this.#deps.permits?.setUsed(actor.name, child.key, false);
+    this.#slots.review(source.counters!.rate.id, concurrencyKey);
   }
 
   #beginPeriod(open: OpenInvocation): void {
@@ -654,7 +664,8 @@ export class Invocations {
     timers.clear(`delay ${child.key}`);
     this.#recovery.endRestart(open);
     this.#parked.delete(open);
-    if (open.holdsStart) this.#beginPeriod(open);
+    if (open.holdsStart && phase === 'starting') this.#returnStart(open);
+    else if (open.holdsStart) this.#beginPeriod(open);
     if (phase === 'waiting') this.#slots.remove(open);
     else if (!keepsSlot && (phase !== 'ended' || open.keepsSlot)) this.#slots.release(open);
     open.keepsSlot = keepsSlot;

@@ -67,16 +67,16 @@ export function hasRate({ source, keyProblem }: SlotRequest): boolean {
 }
 
 /**
- * Orders by age. Among invocations of the same millisecond, one that was interrupted is first. Without keys, a retry
- * joins the end of the queue, so that failing invocations cannot starve all others.
+ * Orders by age. Among invocations of the same millisecond, one that was interrupted is first. A retry joins the end
+ * of the queue, so that failing invocations cannot starve all others.
  */
 export function rankOf(open: OpenInvocation): number {
   const { invocation, isInherited } = open;
   return joinsEnd(open) ? invocation.retryMs! : invocation.sinceMs - (isInherited ? 0.5 : 0);
 }
 
-export function joinsEnd({ invocation, source }: OpenInvocation): boolean {
-  return !source.isKeyed && invocation.retryMs !== undefined;
+export function joinsEnd({ invocation }: OpenInvocation): boolean {
+  return invocation.retryMs !== undefined;
 }
 
 export function buildPermitRequest(
@@ -86,7 +86,7 @@ export function buildPermitRequest(
   place: Pick<PermitRequest, 'rank' | 'clock'>,
 ): PermitRequest {
   const { concurrency = Number.POSITIVE_INFINITY, rate } = source;
-  return { name, key, source: source.name, concurrencyKey, concurrency, rate, ...place };
+  return { name, key, counters: source.counters!, concurrencyKey, concurrency, rate, ...place };
 }
 
 export function showKey({ concurrencyKey }: SlotRequest): string | undefined {

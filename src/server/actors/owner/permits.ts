@@ -1,11 +1,12 @@
 import type { Rate } from '../../../client/wire/waits.ts';
+import type { Counters } from '../model/shared-limits.ts';
 
 /** Asks to start an attempt within the `concurrency` and the `rate` of a source, or of one of its concurrency keys. */
 export type PermitRequest = {
   /** The actor, as `type/id`, and the key of its invocation. */
   readonly name: string;
   readonly key: string;
-  readonly source: string;
+  readonly counters: Counters;
   readonly concurrencyKey: string | undefined;
   readonly concurrency: number;
   readonly rate: Rate | undefined;
@@ -36,6 +37,11 @@ export type Permits = {
    * @returns whether the invocation has its permit. Otherwise `onGranted` is called later
    */
   request(request: PermitRequest): boolean;
+  /**
+   * Says whether the attempt of a permit with a rate may begin. This is stored before any later commit. Only such a permit
+   * counts as a start when it is released, or when its owner is gone.
+   */
+  setUsed(name: string, key: string, isUsed: boolean): void;
   /** Begins the period for which the permit's start counts against its rate. Otherwise `release` begins it. */
   beginPeriod(name: string, key: string): void;
   /** Returns the invocation's permit, or withdraws its request. Does nothing if it has neither. */

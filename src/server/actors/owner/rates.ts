@@ -1,4 +1,5 @@
 import { hash } from '../../../core/util/hash.ts';
+import type { Counter } from '../model/shared-limits.ts';
 import type { Source } from '../model/sources.ts';
 import { MAX_SKEW_MS, type OwnerDependencies } from './ports.ts';
 
@@ -13,18 +14,22 @@ export type StartLog = {
    * @param name an actor with one of these starts
    */
   write(id: string, name: string, starts: StartCount, keepMs: number): void;
+  /** Lists the ids of the counters with several names that have recently had this one among them. */
+  listCounters(counterName: string): readonly string[];
+  /** Lets `listCounters` find a counter for `keepMs`. This is committed before all later changes. */
+  addCounter(counter: Counter, name: string, keepMs: number): void;
 };
 
 type RatesDependencies = Pick<OwnerDependencies, 'timers' | 'wallMs' | 'types'> & {
   readonly startLog: StartLog | undefined;
-  /** Called when the rate of a source's key allows another start. */
-  onRoom(source: string, key: string | null): void;
+  /** Called when the rate of a counter's key allows another start. */
+  onRoom(rateId: string, key: string | null): void;
 };
 
-/** The starts of one source, or of one of its keys, that still count. */
+/** The starts of one counter, or of one of its keys, that still count. */
 type Window = {
   readonly id: string;
-  readonly source: string;
+  readonly rateId: string;
   readonly key: string | null;
   used: number;
   latest: StartCount;
@@ -50,9 +55,13 @@ export function computeTransitMs(periodMs: number, isCold: boolean): number {
 export class Rates {
   readonly #deps: RatesDependencies;
   readonly #takenOverMs: number;
-  /** The windows in use, by source and key. */
+  /** The windows in use, by counter and key. */
   readonly #windows = new Map<string, Window>();
   readonly #unwritten = new Map<Window, { readonly name: string; readonly keepMs: number }>();
+  /** For each counter, the ids of the others whose starts it counts. */
+  readonly #inherited = new Map<string, readonly string[]>();
+  /** When each counter with several names was last added to the log. */
+  readonly #addedMs = new Map<string, number>();
   readonly #timers = new Set<string>();
   #lastTimer = 0;
 
@@ -74,8 +83,25 @@ export class Rates {
       window.latest = { endMs: Math.ceil(nowMs + keepMs / INTERVALS), count: 0 };
     window.latest = { ...window.latest, count: window.latest.count + 1 };
     window.used += 1;
-    this.#windows.set(nameWindow(source.name, key), window);
+    this.#windows.set(nameWindow(window.rateId, key), window);
     this.#unwritten.set(window, { name, keepMs });
+    const counter = source.counters!.rate;
+    if (counter.names.length === 1 || nowMs < (this.#addedMs.get(counter.id) ?? -Infinity) + keepMs) return;
+    this.#addedMs.set(counter.id, nowMs);
+    this.#deps.startLog?.addCounter(counter, name, 3 * keepMs);
+  }
+
+  /** Undoes `take`, for an attempt that never began. */
+  giveBack(source: Source, key: string | null, name: string): void {
+    const window = this.#find(source, key);
+    // If the start is in the interval before, a later one takes its place there. `DOUBT_MS` allows for that.
+    if (window.latest.count > 0) {
+      window.latest = { ...window.latest, count: window.latest.count - 1 };
+      this.#unwritten.set(window, { name, keepMs: this.#getPeriodMs(source) + DOUBT_MS });
+    }
+    window.used -= 1;
+    // The window stays, because the log does not have its count yet.
+    if (window.used === 0) this.#forgetAfter(window, 0, this.#getPeriodMs(source));
   }
 
   /** Begins the period of a start that `take` has counted. */
@@ -99,16 +125,17 @@ export class Rates {
 
   /** Returns a window, with the starts of earlier owners. Those were before the takeover, whatever their clocks said. */
   #find(source: Source, key: string | null): Window {
-    const name = nameWindow(source.name, key);
+    const name = nameWindow(source.counters!.rate.id, key);
     const known = this.#windows.get(name);
     if (known !== undefined) return known;
-    // A key can have any length.
-    const id = [0, 1, 2].map((seed) => hash(seed, name)).join();
-    const counts = this.#deps.startLog?.read(id) ?? [];
-    const latest = counts.at(-1) ?? { endMs: Number.NEGATIVE_INFINITY, count: 0 };
-    const window: Window = { id, source: source.name, key, used: 0, latest };
+    const counter = source.counters!.rate;
+    const read = (rateId: string) => this.#deps.startLog?.read(identifyWindow(rateId, key)) ?? [];
+    const own = read(counter.id);
     const [nowMs, periodMs] = [this.#deps.wallMs(), this.#getPeriodMs(source)];
-    for (const { endMs, count } of counts) {
+    const inherited = nowMs < this.#takenOverMs + periodMs ? this.#listInherited(counter).flatMap(read) : [];
+    const latest = own.at(-1) ?? { endMs: Number.NEGATIVE_INFINITY, count: 0 };
+    const window: Window = { id: identifyWindow(counter.id, key), rateId: counter.id, key, used: 0, latest };
+    for (const { endMs, count } of [...own, ...inherited]) {
       const leftMs = Math.min(this.#takenOverMs, endMs + DOUBT_MS, nowMs) + periodMs - nowMs;
       if (leftMs <= 0) continue;
       window.used += count;
@@ -118,18 +145,34 @@ export class Rates {
     return window;
   }
 
+  /** Lists the other counters that have had a name of this one, before a deploy. */
+  #listInherited({ id, names, formerNames }: Counter): readonly string[] {
+    return this.#inherited.getOrInsertComputed(id, () => {
+      const all = [...names, ...formerNames];
+      const shared = all.flatMap((name) => this.#deps.startLog?.listCounters(name) ?? []);
+      return [...new Set([...all, ...shared])].filter((other) => other !== id);
+    });
+  }
+
   #forgetAfter(window: Window, count: number, ms: number): void {
     const timer = `rate ${++this.#lastTimer}`;
     this.#timers.add(timer);
     this.#deps.timers.set(timer, ms, () => {
       this.#timers.delete(timer);
       window.used -= count;
-      if (window.used === 0) this.#windows.delete(nameWindow(window.source, window.key));
-      this.#deps.onRoom(window.source, window.key);
+      const name = nameWindow(window.rateId, window.key);
+      if (window.used === 0 && this.#windows.get(name) === window) this.#windows.delete(name);
+      this.#deps.onRoom(window.rateId, window.key);
     });
   }
 }
 
-function nameWindow(source: string, key: string | null): string {
-  return JSON.stringify([source, key]);
+function nameWindow(rateId: string, key: string | null): string {
+  return JSON.stringify([rateId, key]);
+}
+
+/** Returns the id of a window in the log. A key can have any length. */
+function identifyWindow(rateId: string, key: string | null): string {
+  const name = nameWindow(rateId, key);
+  return [0, 1, 2].map((seed) => hash(seed, name)).join();
 }

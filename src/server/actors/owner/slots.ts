@@ -5,8 +5,9 @@ import type { SlotRequest, Source } from '../model/sources.ts';
 /** The running count and the wait queue of one concurrency key. A source without such keys has only the key null. */
 type KeyQueue<T> = { readonly key: string | null; running: number; readonly waiting: WaitQueue<T> };
 
-/** The invocations of one actor logic. */
+/** The invocations of one source, or of all that share a `concurrency` counter. */
 type SourceQueue<T> = {
+  /** Any of its sources. They have the same limits. */
   readonly source: Source;
   running: number;
   /** The keys that have running or waiting items. */
@@ -25,7 +26,7 @@ type SourceQueue<T> = {
  * these slots, and each holds at most `concurrency` of them. No operation visits more than one key.
  */
 export class Slots<T extends SlotRequest> {
-  readonly #queues = new Map<Source, SourceQueue<T>>();
+  readonly #queues = new Map<Source | string, SourceQueue<T>>();
   /** The queues in which a key waits for its turn, in round-robin order: the most recently served one is last. */
   readonly #waitingQueues = new Set<SourceQueue<T>>();
   readonly #totalSlots: number;
@@ -53,11 +54,6 @@ export class Slots<T extends SlotRequest> {
   /** Whether an item waits while its temporary limit is reached. */
   get isThrottled(): boolean {
     return [...this.#waitingQueues].some(({ source }) => this.#isAtLimit(source));
-  }
-
-  /** Every source that has ever requested a slot. */
-  get sources(): readonly Source[] {
-    return [...this.#queues.keys()];
   }
 
   /**
@@ -97,25 +93,25 @@ export class Slots<T extends SlotRequest> {
     this.#update(queue, keyQueue);
   }
 
-  /** Asks `allowsStart` again for a key of the sources with this name. */
-  review(name: string, key: string | null): void {
+  /** Asks `allowsStart` again for a key of the sources whose `rate` counter has this id. */
+  review(rateId: string, key: string | null): void {
     for (const queue of this.#queues.values()) {
-      const keyQueue = queue.source.name === name ? queue.keys.get(key) : undefined;
+      const keyQueue = queue.source.counters?.rate.id === rateId ? queue.keys.get(key) : undefined;
       if (keyQueue !== undefined) this.#update(queue, keyQueue);
     }
   }
 
   /**
    * Acquires a slot for the next waiting item and returns that item, or undefined if none can start. Sources are served
-   * round-robin, except that among promise sources, the one holding the fewest slots goes first.
+   * round-robin, except that among promise sources, the one holding the fewest slots goes first. Among
+   * queues that share a rate, the oldest item does.
    * @param isReady reports whether the item at the head of a queue may start now
    */
   next(isReady: (item: T) => boolean): T | undefined {
     let best: SourceQueue<T> | undefined;
     for (const queue of this.#waitingQueues) {
       if (!this.#hasCapacity(queue) || !isReady(queue.turns.peek().waiting.peek())) continue;
-      const competes = best?.source.isPromise && queue.source.isPromise;
-      if (best === undefined || (competes && queue.running < best.running)) best = queue;
+      if (best === undefined || precedes(queue, best)) best = queue;
     }
     if (best === undefined) return undefined;
     const keyQueue = best.turns.take();
@@ -162,15 +158,20 @@ export class Slots<T extends SlotRequest> {
   }
 
   #getQueue(source: Source): SourceQueue<T> {
-    const queue = this.#queues.get(source) ?? {
+    return this.#queues.getOrInsertComputed(source.counters?.concurrency.id ?? source, () => ({
       source,
       running: 0,
       keys: new TransientMap(),
       turns: new WaitQueue(),
-    };
-    this.#queues.set(source, queue);
-    return queue;
+    }));
   }
+}
+
+function precedes<T>(queue: SourceQueue<T>, other: SourceQueue<T>): boolean {
+  const rateId = queue.source.counters?.rate.id;
+  if (rateId !== undefined && rateId === other.source.counters?.rate.id)
+    return queue.turns.peek().waiting.firstRank < other.turns.peek().waiting.firstRank;
+  return queue.source.isPromise && other.source.isPromise && queue.running < other.running;
 }
 
 function getKeyQueue<T>({ keys }: SourceQueue<T>, { concurrencyKey }: SlotRequest): KeyQueue<T> {
@@ -183,10 +184,16 @@ function getKeyQueue<T>({ keys }: SourceQueue<T>, { concurrencyKey }: SlotReques
 class WaitQueue<T> {
   readonly #places = new Map<T, { readonly item: T }>();
   /** Deletion is lazy: a place that is no longer in `#places` is skipped later. */
-  readonly #order = new DueQueue<{ readonly item: T }>();
+  readonly #order = new DueQueue<{ readonly item: T; readonly rank: number }>();
 
   get size(): number {
     return this.#places.size;
+  }
+
+  /** The queue must not be empty. */
+  get firstRank(): number {
+    this.peek();
+    return this.#order.first!.rank;
   }
 
   has(item: T): boolean {
@@ -195,7 +202,7 @@ class WaitQueue<T> {
 
   /** @param rank the item with the lowest one is first */
   add(item: T, rank: number): void {
-    const place = { item };
+    const place = { item, rank };
     this.#places.set(item, place);
     this.#order.add(rank, place);
   }

@@ -42,6 +42,7 @@ const MAX_CONCURRENCY = 2 ** 31 - 1;
  * requests only hold their places. It then claims them, and purges the rows that no invocation has asked for.
  *
  * The table `starts` has the recent starts of rates. A worker has one timer for them, however many of its requests wait.
+ * The table `aliases` links the queues that count together, because they share a rate or a deploy has regrouped them.
  */
 export class PostgresPermits implements Permits {
   readonly #session: Session;
@@ -56,6 +57,8 @@ export class PostgresPermits implements Permits {
   readonly #released = new Map<string, Entry>();
   /** The granted requests whose periods are still to be begun. */
   readonly #begun = new Set<Entry>();
+  /** The changes of `is_used` that are still to be stored, by id. They outlast their requests. */
+  readonly #uses = new Map<string, { readonly partition: number; readonly isUsed: boolean }>();
   #hasRates = false;
   /** The partitions that may have rows of earlier owners. */
   #unpurged: readonly number[] = [];
@@ -88,6 +91,13 @@ export class PostgresPermits implements Permits {
     this.#hasRates ||= request.rate !== undefined;
     this.#syncSoon();
     return false;
+  }
+
+  setUsed(name: string, key: string, isUsed: boolean): void {
+    const entry = this.#entries.get(digest(name, key));
+    if (entry === undefined) return;
+    this.#uses.set(entry.id, { partition: entry.partition, isUsed });
+    this.#syncSoon();
   }
 
   beginPeriod(name: string, key: string): void {
@@ -129,12 +139,16 @@ export class PostgresPermits implements Permits {
   }
 
   get hasUnstored(): boolean {
-    return this.#unstored.size > 0;
+    return this.#unstored.size + this.#uses.size > 0;
   }
 
-  /** Stores the present requests. Must be called within `serialize`. */
+  /** Stores the present requests and uses. Must be called within `serialize`. */
   async store(): Promise<void> {
-    for (let left = this.#unstored.size; left > 0 && this.hasUnstored; left -= MAX_ROWS) await this.#sync();
+    let left = this.#unstored.size;
+    do {
+      await this.#sync();
+      left -= MAX_ROWS;
+    } while (left > 0 && this.#unstored.size > 0);
   }
 
   get #sets(): readonly Set<Entry>[] {
@@ -146,7 +160,7 @@ export class PostgresPermits implements Permits {
   }
 
   get #hasWork(): boolean {
-    if (this.#unstored.size + this.#released.size + this.#begun.size > 0) return true;
+    if (this.hasUnstored || this.#released.size + this.#begun.size > 0) return true;
     return !this.#isRecovering && this.#unclaimed.size + this.#unpurged.length > 0;
   }
 
@@ -174,13 +188,18 @@ export class PostgresPermits implements Permits {
     const released = [
       ...takeFirst(this.#released).map(({ id, partition }) => ({ id, partition })),
       ...takeFirst(this.#begun).map(({ id, partition }) => ({ id, partition, keeps_permit: true })),
+      ...[...this.#uses].map(([id, { partition, isUsed }]) => ({ id, partition, is_used: isUsed })),
     ];
+    this.#uses.clear();
+    const describedQueues = new Set<string>();
     const unpurged = this.#unpurged;
     const purged = mayClaim && this.#unclaimed.size === 0 ? unpurged : [];
     const values = [
       this.#session.id,
       ++this.#calls,
-      JSON.stringify(entries.map((entry) => encodeRequest(entry, mayClaim, this.#deps.skewMs))),
+      JSON.stringify(
+        entries.map((entry) => encodeRequest(entry, mayClaim, this.#deps.skewMs, describedQueues)),
+      ),
       JSON.stringify(released),
       purged.filter((partition) => this.#deps.epochOf(partition) !== undefined),
       MAX_ROWS,
@@ -204,12 +223,18 @@ export class PostgresPermits implements Permits {
   }
 }
 
-function encodeRequest(entry: Entry, isClaim: boolean, skewMs: number): object {
-  const { id, source, concurrencyKey, rate, rank, clock, place, partition, epoch } = entry;
+/** @param describedQueues the queues whose aliases the statement already has */
+function encodeRequest(entry: Entry, isClaim: boolean, skewMs: number, describedQueues: Set<string>): object {
+  const { id, counters, concurrencyKey, rate, rank, clock, place, partition, epoch } = entry;
   const concurrency = Math.min(entry.concurrency, MAX_CONCURRENCY);
+  const queue = digest(counters.concurrency.id, concurrencyKey);
+  const aliases = describedQueues.has(queue) ? undefined : listAliases(entry);
+  describedQueues.add(queue);
   return {
     id,
-    queue: digest(source, concurrencyKey),
+    queue,
+    aliases,
+    is_used: false,
     rank: clock === 'owner' ? rank + skewMs : rank,
     clock,
     place,
@@ -220,6 +245,18 @@ function encodeRequest(entry: Entry, isClaim: boolean, skewMs: number): object {
     epoch,
     is_claim: isClaim,
   };
+}
+
+/** Returns the rows of the table `aliases` for the queue of a request. */
+function listAliases({ counters: { concurrency, rate }, concurrencyKey }: Entry): object[] {
+  const own = new Set([...concurrency.names, ...concurrency.formerNames]);
+  return [...rate.names, ...rate.formerNames]
+    .filter((name) => name !== concurrency.id)
+    .map((name) => ({
+      alias: digest(name, concurrencyKey),
+      is_former: rate.formerNames.includes(name),
+      shares_concurrency: own.has(name),
+    }));
 }
 
 /** Names and keys can be too long for an index. */

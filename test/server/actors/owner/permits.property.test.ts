@@ -23,6 +23,7 @@ function createCluster() {
       return rows.get(request.key)!.isGranted;
     },
     release: (_name, key) => void rows.delete(key),
+    setUsed() {},
     beginPeriod() {},
     onRecovered() {},
   });

@@ -1,5 +1,6 @@
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { fromPromise, setup } from 'xstate';
+import type { NodeOptions } from '../../../../src/server/index.ts';
 import { hasPostgres } from '../../../support/postgres.ts';
 import { PATIENT, range, workers } from './workers.ts';
 
@@ -7,7 +8,7 @@ import { PATIENT, range, workers } from './workers.ts';
 
 type Job = { readonly tenant: string; readonly n: number };
 
-async function start(count: number, options: object) {
+async function start(count: number, options: object, more: NodeOptions = {}) {
   const started: Job[] = [];
   const startsMs: number[] = [];
   const running = new Set<Job>();
@@ -32,7 +33,7 @@ async function start(count: number, options: object) {
       done: {},
     },
   });
-  const cluster = await workers(count, { job }, { logLevel: 'silent' });
+  const cluster = await workers(count, { job }, { logLevel: 'silent', ...more });
   const create = (tenant: string, n: number) =>
     cluster.client.actor('job', `${tenant}-${n}`).create({ input: { tenant, n } });
   const orderOf = (tenant: string) => started.filter((one) => one.tenant === tenant).map(({ n }) => n);
@@ -70,6 +71,16 @@ describe.skipIf(!hasPostgres)('a rate', () => {
       [0, 1],
       [1, 2],
     ]);
+  });
+
+  it('is not used up by permits that wait for a slot when their worker stops', async () => {
+    const options = { rate: { starts: 8, periodMs: 3_600_000 } };
+    const { create, finish, restart, running, startsMs } = await start(1, options, { maxPromises: 2 });
+    await Promise.all(range(7).map((n) => create('ann', n)));
+    await expect.poll(() => running.size, PATIENT).toBe(1);
+    await restart();
+    await finish(7);
+    expect(startsMs).toHaveLength(8);
   });
 
   it('follows a deploy that shortens its period', async () => {

@@ -24,6 +24,8 @@ const CALLS = [
   "write(1, null, '9', null, null, null, null, null, '9', E'8\\x01,refused', E'3\\x01,deadLetters', '9', null, null)",
   "grant_permits('own', '{1,2}')",
   "begin_periods('{1,2}')",
+  "related_queues('15', true)",
+  "set_aliases('16', '[]')",
   "delete_bases('5', 9)",
   "intact_text('6', 'view', 6, '')",
   "describe_text('6', 'view', 6, '')",
@@ -36,6 +38,7 @@ const fill = (first: number, last: number) =>
     "steps select i, 0, 0, name, '', '', ''",
     "long_texts select i, 1, name, 'view', ''",
     'index_entries select name',
+    "aliases select false, true, i + 10, name || '+'",
     "commits select i - 1, i, '1', array_fill(i, '{100}')",
     'permits select i, i, 1, 0, 2, i % 4, false, name, i % 4, null',
     "requests select 1, 1, 1, now() - interval '1 s', name, null, '', name",
@@ -59,7 +62,7 @@ it.skipIf(!hasPostgres).each([0, 3])(
     insert into sessions (session, process, worker, address, program, newest_format, code, expires_at, last_index)
       values ('1', '', '', '', '', 1, '', now(), 2500); ${fill(-rows, -1)}`);
     await client.query(
-      'vacuum analyze actor_rows, long_texts, steps, index_entries, requests, outbox, permits, commits',
+      'vacuum analyze actor_rows, long_texts, steps, index_entries, requests, outbox, permits, aliases, commits',
     );
     // Autovacuum cannot see the rows of an open transaction.
     await client.query('begin');

@@ -192,41 +192,76 @@ begin
   return case when rate > 1000 then ceil((start_ms + period_ms) / step_ms) * step_ms else start_ms + period_ms end;
 end $$;
 
--- Lets the starts that these permits hold count for one period from now.
+-- Lets the starts that these permits hold count for one period from now. A permit that no attempt has used counts for
+-- nothing, and neither does one that no session has learned of.
 create or replace function begin_periods(ids text[]) returns void language plpgsql $settings as $$
 declare
   present_ms constant float8 := extract(epoch from clock_timestamp()) * 1000;
 begin
   with begun as (update permits set holds_start = false where id = any(ids) and holds_start
-    returning queue, end_of_period(present_ms, rate, period_ms) as end_ms)
-  insert into starts select end_ms, count(*), queue from begun group by queue, end_ms
+    returning queue, period_ms, end_of_period(present_ms, rate, period_ms) as end_ms, is_used and reported_by > 0 as counts)
+  insert into starts (until_ms, count, queue, period_ms)
+    select end_ms, count(*), queue, min(period_ms) from begun where counts group by queue, end_ms
     on conflict (queue, until_ms) do update set count = starts.count + excluded.count;
 end $$;
 
--- Grants the free permits of some queues to their oldest requests. Returns the partitions of other sessions that got one.
+-- Replaces the aliases of a queue, if they have changed.
+create or replace function set_aliases(own_queue text, wanted jsonb) returns void language plpgsql $settings as $$
+declare
+  stored constant jsonb := (select coalesce(jsonb_agg(to_jsonb(a) - 'queue'), '[]') from aliases a where queue = own_queue);
+begin
+  if stored @> wanted and wanted @> stored then return; end if;
+  delete from aliases where queue = own_queue;
+  insert into aliases select is_former, shares_concurrency, own_queue, alias from jsonb_populate_recordset(null::aliases, wanted);
+end $$;
+
+-- Returns a queue, and all that have a name in common with it. A former name of both does not link them.
+create or replace function related_queues(own_queue text, for_rate boolean) returns text[] language plpgsql $settings as $$ begin
+  return array(
+    with own as (select own_queue collate "C" as alias, false as is_former union all
+      select alias, is_former from aliases where queue = own_queue and (for_rate or shares_concurrency))
+    select alias from own union select other.queue from own, lateral (select queue from aliases a
+      where a.alias = own.alias and not (a.is_former and own.is_former) and (for_rate or a.shares_concurrency) offset 0) other);
+end $$;
+
+-- Grants the free permits of some queues, and of the related ones, to their oldest requests. Returns the partitions of
+-- other sessions that got one.
 create or replace function grant_permits(own text, queues text[]) returns smallint[] language plpgsql $settings as $$
 declare
+  present_ms constant float8 := extract(epoch from clock_timestamp()) * 1000;
   own_queue text;
+  is_alone boolean;
+  related text[];
   free int;
   own_rate int;
   own_period_ms float8;
-  latest_ms float8;
+  counted int;
+  alarm_ms float8;
   granted record;
   others smallint[] := '{}';
 begin
-  for own_queue in select distinct unnest(queues) loop
-    select concurrency, rate, period_ms into free, own_rate, own_period_ms from permits
-      where queue = own_queue and not is_granted order by rank, place limit 1;
-    continue when not found;
-    free := free - (select count(*) from permits where queue = own_queue and is_granted);
-    if own_rate is not null then
-      -- After a deploy that shortens the period, the earlier starts count for at most the new one.
-      latest_ms := end_of_period(extract(epoch from clock_timestamp()) * 1000, own_rate, own_period_ms);
-      with late as (delete from starts where queue = own_queue and until_ms > latest_ms returning count)
-      insert into starts select latest_ms, sum(count), own_queue from late having count(*) > 0
-        on conflict (queue, until_ms) do update set count = starts.count + excluded.count;
-      free := least(free, own_rate - (select count(*) from permits where queue = own_queue and is_granted and holds_start)
-        - (select coalesce(sum(count), 0) from starts where queue = own_queue));
+  for own_queue, is_alone, free, own_rate, own_period_ms in select q.queue, q.is_alone, head.concurrency, head.rate, head.period_ms
+    from (select distinct unnest(r.found) as queue, cardinality(r.found) = 1 as is_alone
+      from (select distinct unnest(queues) as queue) g, related_queues(g.queue, true) r (found)) q,
+      lateral (select * from permits p where p.queue = q.queue collate "C" and not is_granted order by rank, place limit 1) head
+    order by head.rank, head.place
+  loop
+    related := case when is_alone then array[own_queue] else related_queues(own_queue, false) end;
+    free := free - (select count(*) from unnest(related) r (queue),
+      lateral (select from permits p where p.queue = r.queue and is_granted offset 0) holders);
+    if own_rate is not null and free > 0 then
+      if not is_alone then related := related_queues(own_queue, true); end if;
+      -- After a deploy that shortens the period, the earlier starts count for only the new one.
+      select coalesce(sum(s.count), 0), min(s.end_ms) filter (where s.end_ms < s.until_ms) into counted, alarm_ms
+        from unnest(related) r (queue), lateral (select count, until_ms, until_ms - greatest(0, period_ms - own_period_ms) as end_ms
+          from starts where starts.queue = r.queue offset 0) s
+        where s.end_ms > present_ms;
+      -- The expiry of this empty row has the queue looked at again.
+      if alarm_ms is not null then
+        insert into starts (until_ms, count, queue, period_ms) values (alarm_ms, 0, own_queue, own_period_ms) on conflict do nothing;
+      end if;
+      free := least(free, own_rate - counted - (select count(*) from unnest(related) r (queue),
+        lateral (select from permits p where p.queue = r.queue and is_granted and holds_start offset 0) holders));
     end if;
     continue when free <= 0;
     for granted in update permits set is_granted = true, holds_start = rate is not null where id = any(array(
@@ -242,7 +277,8 @@ end $$;
 -- Stores a session's requests for permits, deletes those that it has released, and returns its new grants. A request
 -- that is stored again loses its grant. Up to most_purged rows that the session has not claimed in the partitions
 -- purged are deleted. Returns null if the session has ended. A retry has the same number, and changes nothing.
--- A released item with keeps_permit only begins its period. clock is PermitRequest.clock, and rank is on the database's clock.
+-- A released item with keeps_permit only begins its period, and one with is_used only sets that column. clock is
+-- PermitRequest.clock, and rank is on the database's clock.
 create or replace function sync_permits(
   own text, number bigint, requested json, released json, purged smallint[], most_purged int
 ) returns json language plpgsql $settings as $$
@@ -252,6 +288,9 @@ declare
   stale text[] := '{}';
   others smallint[] := '{}';
   present_ms float8;
+  used record;
+  described record;
+  idle_queue text;
 begin
   -- If the server loses this commit, it also ends all sessions, and their successors request the permits again.
   perform set_config('synchronous_commit', 'off', true);
@@ -262,23 +301,32 @@ begin
   if latest < number then
     update sessions set permit_calls = number where session = own;
     present_ms := extract(epoch from clock_timestamp()) * 1000;
+    for used in select r.id, r.is_used from json_to_recordset(released) r (id text, partition smallint, is_used boolean)
+      where r.is_used is not null and exists(select from partitions p where p.partition = r.partition and p.session = own offset 0)
+    loop
+      update permits set is_used = used.is_used where id = used.id;
+    end loop;
+    for described in select * from json_to_recordset(requested) r (queue text, aliases jsonb) where r.aliases is not null loop
+      perform set_aliases(described.queue, described.aliases);
+    end loop;
     perform begin_periods(array(
       select r.id from (select * from json_to_recordset(requested) r (id text, partition smallint)
-        union all select * from json_to_recordset(released) r (id text, partition smallint)) r
+        union all select id, partition from json_to_recordset(released) r (id text, partition smallint, is_used boolean)
+          where is_used is null) r
       where exists(select from partitions p where p.partition = r.partition and p.session = own offset 0)));
     with stored as (
-      insert into permits (id, queue, rank, place, concurrency, rate, period_ms, partition, epoch, session)
+      insert into permits (id, queue, rank, place, concurrency, rate, period_ms, is_used, partition, epoch, session)
       select r.id, r.queue,
         coalesce((select o.rank from permits o where o.id = r.id and (r.clock = 'owner' or r.clock = 'now' and o.epoch <> r.epoch)),
           case when r.clock = 'now' then present_ms else r.rank end),
-        r.place, r.concurrency, r.rate, r.period_ms, r.partition,
+        r.place, r.concurrency, r.rate, r.period_ms, coalesce(r.is_used, true), r.partition,
         case when r.is_claim then r.epoch else 0 end, case when r.is_claim then own end
       from json_to_recordset(requested)
         r (id text, queue text, rank float8, clock text, place bigint, concurrency int, rate int, period_ms float8,
-          partition smallint, epoch bigint, is_claim boolean)
+          is_used boolean, partition smallint, epoch bigint, is_claim boolean)
       where exists(select from partitions p where p.partition = r.partition and p.epoch = r.epoch and p.session = own offset 0)
       on conflict (id) do update set queue = excluded.queue, rank = excluded.rank, concurrency = excluded.concurrency,
-        rate = excluded.rate, period_ms = excluded.period_ms,
+        rate = excluded.rate, period_ms = excluded.period_ms, is_used = excluded.is_used,
         epoch = excluded.epoch, session = excluded.session, is_granted = false, reported_by = 0
       returning queue)
     -- This statement still sees the old rows. A deploy can move a request to another queue, which frees a permit there.
@@ -295,12 +343,19 @@ begin
       returning queue),
     deleted as (
       delete from permits where id = any(stale || array(
-        select r.id from json_to_recordset(released) r (id text, partition smallint, keeps_permit boolean)
-        where r.keeps_permit is null
+        select r.id from json_to_recordset(released) r (id text, partition smallint, keeps_permit boolean, is_used boolean)
+        where r.keeps_permit is null and r.is_used is null
           and exists(select from partitions p where p.partition = r.partition and p.session = own offset 0)))
       returning queue)
     select queues || array(select queue from deleted union select queue from expired) into queues;
     others := grant_permits(own, queues);
+    for idle_queue in select q.queue from (select distinct unnest(queues) as queue) q
+      where exists(select from aliases a where a.queue = q.queue offset 0)
+        and not exists(select from permits p where p.queue = q.queue offset 0)
+        and not exists(select from starts s where s.queue = q.queue offset 0)
+    loop
+      delete from aliases where queue = idle_queue;
+    end loop;
     update permits set reported_by = number where is_granted and session = own and reported_by = 0;
   end if;
   return json_build_object('others', others, 'isPurged', latest < number and cardinality(stale) < most_purged,
