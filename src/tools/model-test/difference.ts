@@ -44,7 +44,8 @@ export function findDifference(subject: string, expected: unknown, actual: unkno
         verdict(asObject(expected).length === asObject(actual).length)
       );
     if (isPlain(expected) && isPlain(actual)) return compareFields(expected, actual, here);
-    if (kind === 'Map' || kind === 'Set') return verdict(haveSameItems(expected, actual, fits));
+    if (kind === 'Map' || kind === 'Set')
+      return haveSameItems(expected, actual, fits) ? compareFields(expected, actual, here) : here;
     if (isKnownToNode(expected)) return verdict(isDeepStrictEqual(expected, actual, { skipPrototype: true }));
     const content = toComparable(expected);
     if (content !== undefined) return verdict(fits(content, toComparable(actual)));
@@ -55,8 +56,12 @@ export function findDifference(subject: string, expected: unknown, actual: unkno
     const { equals } = asObject(expected);
     if (isHidden && typeof equals === 'function' && expected.constructor === actual.constructor)
       return verdict(equals.call(expected, actual) === true);
-    const found = compareFields(expected, actual, here, kind === 'Error' ? ERROR_FIELDS : []);
-    if (found !== null || !isHidden) return found;
+    const names = [expected, actual].flatMap(Object.getOwnPropertyNames);
+    const found = compareFields(expected, actual, here, kind === 'Error' ? ERROR_FIELDS : names);
+    if (found !== null) return found;
+    // Without any field, the class is all that an instance says.
+    if (!isHidden)
+      return verdict(Reflect.ownKeys(expected).length > 0 || expected.constructor === actual.constructor);
     throw new HarnessError(
       `testModel cannot compare ${show(expected)} in ${subject}${formatPlace(path)}, because its fields do not show all of its state. Convert it to plain data on both sides, or give its class a method \`equals\``,
     );

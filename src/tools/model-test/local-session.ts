@@ -87,6 +87,7 @@ export class LocalSession implements Session {
 
   async wait(waitMs: number): Promise<void> {
     await this.time.wait(waitMs);
+    this.#run.work.noteTimers();
     if (this.#thrown.length > 0) throw this.#thrown[0];
     this.#checkRejections();
   }

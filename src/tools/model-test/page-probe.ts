@@ -8,7 +8,7 @@ import { MAX_FRAMES } from './virtual-time.ts';
  * Playwright's clock holds, so it must run after the script of that clock.
  */
 export const INSTALL_PROBE = `(numbers) => {
-  const probe = (globalThis.actorumProbe = { sent: 0, open: 0, numbers, timers: new Map(), frames: new Map() });
+  const probe = (globalThis.actorumProbe = { sent: 0, open: 0, numbers, timers: new Map(), frames: new Map(), real: new Set() });
   const watch = (owner, name, isRequest) => {
     const usual = owner[name];
     owner[name] = function (...args) {
@@ -29,6 +29,20 @@ export const INSTALL_PROBE = `(numbers) => {
   };
   let state = 1;
   Math.random = () => probe.numbers.shift() ?? (state = (state * 48271) % 2147483647) / 2147483647;
+
+  for (const name of ['EventSource', 'WebSocket', 'Worker'])
+    globalThis[name] = new Proxy(globalThis[name], {
+      construct(type, args, target) {
+        // The socket of a development server only reloads the page.
+        if (!/^vite-/.test(args[1])) probe.real.add(name);
+        return Reflect.construct(type, args, target);
+      },
+    });
+  const { open } = IDBFactory.prototype;
+  IDBFactory.prototype.open = function (...args) {
+    probe.real.add('IndexedDB');
+    return open.apply(this, args);
+  };
 
   const hold = (startName, cancelName, createArguments) => {
     const [start, cancel] = [globalThis[startName], globalThis[cancelName]];
@@ -58,7 +72,13 @@ export const INSTALL_PROBE = `(numbers) => {
 }`;
 
 /** What `READ_PROBE` returns. The due times of these timers count from now. */
-export type ProbeReading = { readonly sent: number; readonly open: number; readonly timers: PendingTimer[] };
+export type ProbeReading = {
+  readonly sent: number;
+  readonly open: number;
+  readonly timers: PendingTimer[];
+  /** What the page uses that runs in real time. */
+  readonly real: string[];
+};
 
 /**
  * Runs the frames that the page has requested, while its clock stands. Frameworks also render in tasks of their own, and the
@@ -80,5 +100,6 @@ export const READ_PROBE = `(async () => {
       }
   }
   const { sent, open } = actorumProbe;
-  return { sent, open, timers: [...timers.values()].map((timer) => ({ ...timer, dueMs: timer.dueMs - Date.now() })) };
+  const real = [...actorumProbe.real, ...(document.getAnimations().length > 0 ? ['a CSS animation'] : [])];
+  return { sent, open, real, timers: [...timers.values()].map((timer) => ({ ...timer, dueMs: timer.dueMs - Date.now() })) };
 })()`;

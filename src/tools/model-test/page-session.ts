@@ -2,6 +2,7 @@ import { posix } from 'node:path';
 import { readRealMs, sleepReally } from '../../core/platform/real-time.ts';
 import { asObject } from '../../core/util/containers.ts';
 import { messageOf } from '../../core/util/format.ts';
+import { inWords } from '../../core/util/usage.ts';
 import { START_DATE_MS } from '../paths/clock.ts';
 import { ANY_INPUT, type Calls } from './calls.ts';
 import type { AnyHarness, PageRoute } from './options.ts';
@@ -19,7 +20,7 @@ type Page = {
   readonly clock: Record<'pauseAt' | 'runFor', (ms: number) => Promise<void>> & {
     install(options: { time: number }): Promise<void>;
   };
-  on(event: 'request' | 'requestfailed', listener: (request: Request) => void): void;
+  on(event: 'request' | 'requestfailed' | 'requestfinished', listener: (request: Request) => void): void;
   on(event: 'pageerror', listener: (error: Error) => void): void;
   route(url: string | RegExp | ((url: URL) => boolean), handler: (route: Route) => void): Promise<unknown>;
   addInitScript(script: string): Promise<unknown>;
@@ -32,6 +33,7 @@ type Page = {
 const TIMEOUT_MS = 10_000;
 /** A request that the page aborts at once may never reach Playwright. */
 const MAX_UNSEEN_MS = 500;
+const MAX_SCRIPT_MS = 3000;
 const DAY_MS = 86_400_000;
 /** A wait stops at so many of the page's timers, to let each finish its frames and requests. */
 const MAX_STOPS = 50;
@@ -51,6 +53,9 @@ export class PageSession implements Session {
   /** The requests that Playwright has reported, and how many fewer that was than the page's count after the last step. */
   #seen = 0;
   #unseen = 0;
+  /** The scripts that are loading, as for a lazy component. */
+  readonly #scripts = new Set<Request>();
+  #real: readonly string[] = [];
   #nowMs = 0;
   #timers: readonly PendingTimer[] = [];
 
@@ -64,9 +69,11 @@ export class PageSession implements Session {
     this.#page = page;
     page.setDefaultTimeout(TIMEOUT_MS);
     page.on('pageerror', (error) => this.#errors.push(error));
-    page.on('requestfailed', (request) => this.#held.delete(request));
+    page.on('requestfailed', (request) => this.#held.delete(request) || this.#scripts.delete(request));
+    page.on('requestfinished', (request) => this.#scripts.delete(request));
     page.on('request', (request) => {
       if (['fetch', 'xhr'].includes(request.resourceType())) this.#seen += 1;
+      if (request.resourceType() === 'script') this.#scripts.add(request);
     });
     for (const [actor, given] of Object.entries(routes)) {
       const { url, input } =
@@ -116,6 +123,13 @@ export class PageSession implements Session {
     return this.#timers;
   }
 
+  listCauses(): string[] {
+    if (this.#real.length === 0) return [];
+    return [
+      `The page uses ${inWords(this.#real, 'and')}, which the test neither simulates nor awaits. If that explains the difference, wait for it in \`read\`.`,
+    ];
+  }
+
   async stop(): Promise<void> {
     if (this.#page === undefined) return;
     try {
@@ -143,12 +157,17 @@ export class PageSession implements Session {
       const waitedMs = readRealMs() - startMs;
       if (waitedMs > TIMEOUT_MS) throw new HarnessError(`the page does not come to rest: ${problem}`);
       // A navigation ends the script.
+      const wasLoading = this.#scripts.size > 0;
       const reading = this.#page!.evaluate<ProbeReading>(READ_PROBE).catch(messageOf);
       const probe = await awaitWithin('page.evaluate', reading, MAX_CALL_MS);
       problem = typeof probe === 'string' ? probe : 'a request that is not in `routes` gets no response';
       if (typeof probe === 'string' || probe.open !== this.#held.size) continue;
+      // A script of another site may never arrive, so it delays only one step.
+      if (waitedMs > MAX_SCRIPT_MS) this.#scripts.clear();
+      if (wasLoading || this.#scripts.size > 0) continue;
       if (probe.sent - this.#seen > this.#unseen && waitedMs < MAX_UNSEEN_MS) continue;
       this.#unseen = probe.sent - this.#seen;
+      this.#real = probe.real;
       this.#timers = probe.timers.map((timer) => ({ ...timer, dueMs: this.#nowMs + timer.dueMs }));
       return;
     }

@@ -1,6 +1,6 @@
 import { createHook } from 'node:async_hooks';
 import { currentWorld, type World } from '../../core/platform/world/current.ts';
-import type { Entry } from '../../core/platform/world/entry.ts';
+import { below, type Entry } from '../../core/platform/world/entry.ts';
 import { createInstaller } from '../../core/platform/world/install.ts';
 
 /** Tells the world of a path about the things that no function of the table shows. */
@@ -9,6 +9,8 @@ export type PathWorld = World & {
   readonly onRejection?: (reason: unknown) => boolean;
   /** Receives each real timer, request and handle that Node creates, whichever function has asked for it. */
   readonly onResource?: (id: number, type: string, resource: object) => void;
+  /** Receives a promise of Web Crypto, whose job does not show that it is asynchronous. Returns the one for the caller. */
+  readonly onJob?: (promise: Promise<unknown>) => Promise<unknown>;
   /** The animation frames that are requested, each with a function that runs it early. */
   readonly frames?: Map<unknown, () => void> | undefined;
 };
@@ -54,12 +56,20 @@ function listFrameEntries(prefix: string): Entry[] {
   ];
 }
 
-const installFrames = createInstaller(['', 'window.'].flatMap(listFrameEntries));
+function toJobEntry(path: string): Entry {
+  const answer = (world: PathWorld, promise: Promise<unknown>) => world.onJob?.(promise) ?? promise;
+  return { path, kind: 'watched', answer: ({ world, real }) => answer(world, real() as Promise<unknown>) };
+}
+
+const installEntries = createInstaller([
+  ...['', 'window.'].flatMap(listFrameEntries),
+  ...below('crypto.subtle', 'digest sign verify encrypt decrypt deriveBits deriveKey').map(toJobEntry),
+]);
 
 /** Call it before each use of a path's world, because `start` may create the DOM. */
 export function installPathWorld(): void {
   if (!catchesRejections) catchRejections();
-  installFrames();
+  installEntries();
 }
 
 const endListeners = new Set<(id: number) => void>();

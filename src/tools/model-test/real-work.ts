@@ -8,6 +8,9 @@ type NodeTimeout = { _idleTimeout: number; _repeat: number | null; _destroyed: b
 
 /** The requests for files, names and connections. Each ends by itself, with one callback. */
 const REQUEST = /^(?:FSREQ|FILEHANDLECLOSEREQ|GET\w+REQWRAP|(?:TCP|PIPE)CONNECTWRAP)/;
+/** The jobs of `node:crypto` and `node:zlib`. Only those with a callback run in the thread pool. */
+const JOB = /REQUEST$|^ZLIB$/;
+type Job = { ondone?: unknown; cb?: unknown };
 /** Node's own resources for input and output have names in capitals. Random bytes are drawn synchronously. */
 const INPUT_OR_OUTPUT = /^(?!RANDOMBYTESREQUEST)[A-Z\d_]+$/;
 const CONNECTIONS = ['TCPSocketWrap', 'ProcessWrap'];
@@ -22,13 +25,14 @@ export class RealWork {
   started = 0;
   /** Whether it has created anything that needs a turn of the event loop, since the last turn. */
   needsTurn = false;
-  readonly #requests = new Set<number>();
+  readonly #requests = new Set<unknown>();
+  readonly #jobs = new Map<number, Job>();
   readonly #timers = new Set<NodeTimeout>();
   #timerMs: number | undefined;
   #hasUsedIo = false;
   #isEndless = false;
   readonly #watcher = watchResources((id) => {
-    if (this.#requests.delete(id)) this.needsTurn = true;
+    if (this.#requests.delete(id) || this.#jobs.delete(id)) this.needsTurn = true;
   });
 
   [Symbol.dispose](): void {
@@ -42,6 +46,20 @@ export class RealWork {
     else return;
     this.started += 1;
     if (REQUEST.test(type)) this.#requests.add(id);
+    if (JOB.test(type)) this.#jobs.set(id, resource);
+  }
+
+  /** Lets the step wait for a promise that ends by itself. @returns a promise with the same result */
+  include(promise: Promise<unknown>): Promise<unknown> {
+    this.#requests.add(promise);
+    this.needsTurn = true;
+    return promise.finally(() => this.#requests.delete(promise));
+  }
+
+  /** Call it at the end of each step. Node's own timers, as for idle sockets, have no ref. */
+  noteTimers(): void {
+    for (const timer of this.#timers)
+      if (!timer._destroyed && timer.hasRef()) this.#timerMs = timer._idleTimeout;
   }
 
   /** Whether the process has a socket or a child. One that was opened before the test creates no resource when it is used. */
@@ -68,26 +86,26 @@ export class RealWork {
   }
 
   #isWaiting(): boolean {
-    let isWaiting = this.#requests.size > 0;
-    for (const timer of this.#timers) {
-      const isImmediate = timer._idleTimeout <= 1 && timer._repeat === null;
-      if (isImmediate && !timer._destroyed) isWaiting = true;
-      else this.#timers.delete(timer);
-      // Node's own timers, as for idle sockets, do not keep the process alive.
-      if (!isImmediate && timer.hasRef()) this.#timerMs = timer._idleTimeout;
-    }
-    return isWaiting;
+    for (const [id, { ondone, cb }] of this.#jobs) if (!ondone && !cb) this.#jobs.delete(id);
+    for (const timer of this.#timers) if (timer._destroyed) this.#timers.delete(timer);
+    const hasNoDelay = (timer: NodeTimeout) => timer._idleTimeout <= 1 && timer._repeat === null;
+    return this.#requests.size + this.#jobs.size > 0 || this.#timers.values().some(hasNoDelay);
+  }
+
+  /** A paragraph about a real timer that has outlasted its step; empty if none has. */
+  describeTimer(): string {
+    if (this.#timerMs === undefined) return '';
+    return `The implementation has started a real timer of ${durationText(this.#timerMs)}, which the simulated clock does not fire. A module keeps the real setTimeout if it is loaded before actorum/testing, so import that first, or list it in the setup files of your test runner.`;
   }
 
   /** Sentences about the real work that may explain a difference. */
   listCauses(): string[] {
     return [
-      this.#timerMs !== undefined &&
-        `The implementation has started a real timer of ${durationText(this.#timerMs)}, which the simulated clock does not fire. A module keeps the real setTimeout if it is loaded before actorum/testing, so import that first, or list it in the setup files of your test runner.`,
+      this.describeTimer(),
       (this.#hasUsedIo || this.isConnected) &&
         'Real input or output may explain this. If a step has to wait for another process or thread, return that promise from `send`, or await it in `read`. A server that was opened outside of `start` has real clocks and timers.',
       this.#isEndless &&
         `The real work of a step has not ended within ${durationText(MAX_SETTLE_MS)}, so the test has gone on without it.`,
-    ].filter((text) => text !== false);
+    ].flatMap((text) => text || []);
   }
 }

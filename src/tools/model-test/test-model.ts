@@ -78,7 +78,7 @@ async function testSteps(
       ? ['Only the given `steps` were taken, so `uncovered` lists all that they leave out.']
       : []),
     ...listUnusedExamples({ ...model, events }).map((type) => `No state handles the event "${type}".`),
-    run.leftovers.describe(harness.stop !== undefined),
+    ...run.describeTimers(harness.stop !== undefined),
   ];
   return { ...result, cutOff: null, report: report.filter((text) => text !== '').join('\n\n') };
 }
@@ -112,8 +112,7 @@ async function testTours(model: SearchModel, harness: AnyHarness, run: TestRun):
     excused.size === 0
       ? ''
       : `The implementation throws on answers to messages that it has not sent, which is no failure: ${[...excused].join('; ')}`,
-    ...[...run.ownTimers.uncovered].map((text) => `No path waits for ${text}.`),
-    run.leftovers.describe(harness.stop !== undefined),
+    ...run.describeTimers(harness.stop !== undefined),
   ];
   return {
     ...result,

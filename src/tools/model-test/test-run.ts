@@ -19,6 +19,12 @@ export class TestRun {
     await this.leftovers.release();
   }
 
+  /** The paragraphs of the report about the timers that no path has compared. */
+  describeTimers(hasStop: boolean): string[] {
+    const unawaited = [...this.ownTimers.uncovered].map((text) => `No path waits for ${text}.`);
+    return [...unawaited, this.work.describeTimer(), this.leftovers.describe(hasStop)];
+  }
+
   /**
    * Whether a failing path passes in another mode, which then holds for the rest of the test. Nothing shows in advance
    * what a promise waits for, or whose a timer is, and these modes would make other tests slow or wrong.

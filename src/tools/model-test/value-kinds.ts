@@ -36,22 +36,31 @@ export function contentOf(value: object): unknown {
 /** The declaration of a `#field`, or the WeakMap that a compiler or an older library puts in its place. */
 const PRIVATE_FIELD =
   /[;{}\n]\s*#[\p{ID_Continue}$]+\s*[=;}\n]|(?:\.set|__privateAdd|PrivateFieldInitSpec)\(this,/u;
-const verdicts = new WeakMap<object, boolean>();
 
-/** Whether an instance may have state that its enumerable fields do not show. */
+/** Whether an instance may have state that its own properties do not show. */
 export function hasHiddenState(value: object): boolean {
   const kind = kindOf(value);
   if (isPlain(value) || kind === 'Array' || value instanceof DOMException) return false;
-  if (kind !== 'Error' && ((kind !== 'Object' && kind in globalThis) || listFields(value).length === 0))
-    return true;
-  return declaresPrivateField(Object.getPrototypeOf(value));
+  if (kind !== 'Object' && kind !== 'Error' && kind in globalThis) return true;
+  const { hasPrivateField, isStateless } = inspectClass(Object.getPrototypeOf(value));
+  return hasPrivateField || (Reflect.ownKeys(value).length === 0 && !isStateless);
 }
 
-function declaresPrivateField(prototype: object | null): boolean {
-  if (prototype === null) return false;
-  return verdicts.getOrInsertComputed(prototype, () => {
+type ClassTraits = { readonly hasPrivateField: boolean; readonly isStateless: boolean };
+
+const traits = new WeakMap<object, ClassTraits>();
+
+/** Reads the source of a class and of those that it extends. */
+function inspectClass(prototype: object): ClassTraits {
+  const parent: object | null = Object.getPrototypeOf(prototype);
+  if (parent === null) return { hasPrivateField: false, isStateless: true };
+  return traits.getOrInsertComputed(prototype, () => {
     const type: unknown = asObject(prototype).constructor;
     const source = typeof type === 'function' ? Function.prototype.toString.call(type) : '';
-    return PRIVATE_FIELD.test(source) || declaresPrivateField(Object.getPrototypeOf(prototype));
+    const { hasPrivateField, isStateless } = inspectClass(parent);
+    return {
+      hasPrivateField: hasPrivateField || PRIVATE_FIELD.test(source),
+      isStateless: isStateless && source.startsWith('class') && !/\bthis\b/.test(source),
+    };
   });
 }

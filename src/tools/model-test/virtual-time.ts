@@ -162,6 +162,10 @@ export class VirtualTime {
       },
       mutes: ([text]) => heir() !== undefined && typeof text === 'string' && ACT_WARNING.test(text),
       onRejection: (reason) => heir()?.rejections.push(reason) !== undefined,
+      onJob(promise) {
+        const time = heir();
+        return time ? time.#work.include(promise) : promise;
+      },
       onResource(id, type, resource) {
         const time = heir();
         if (time) time.#work.add(id, type, resource);

@@ -1,4 +1,5 @@
 import { readFileSync } from 'node:fs';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { buildSync, transformSync } from 'esbuild';
 import type { Browser, Page } from 'playwright-core';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
@@ -167,5 +168,26 @@ describe('a page', { timeout: 600_000 }, () => {
     ];
     expect((await test(false, SOAK ? {} : { steps })).covered).toContain('state gone');
     expect(failingSteps(await test(true, {}).catch((error) => error))).toBe('save, save error, wait 3 s');
+  });
+
+  it('waits for a lazy script, and names what runs in real time', async ({ skip }) => {
+    skip(executable === null, NO_BROWSER);
+    const test = (script: string) =>
+      testModel({
+        machine: createMachine({ initial: 'off', states: { off: { on: { load: 'on' } }, on: {} } }),
+        browser,
+        async open(page) {
+          await page.route('**/lazy.js', async (route) => {
+            await sleep(100);
+            await route.fulfill({ contentType: 'text/javascript', body: script });
+          });
+          await serve(page, `<button onclick="import('/lazy.js')">off</button>`);
+        },
+        send: (page) => page.click('button'),
+        read: (page) => page.textContent('button'),
+        steps: [{ kind: 'event', event: { type: 'load' } }],
+      });
+    await test(`document.querySelector('button').textContent = 'on'`);
+    await expect(test(`indexedDB.open('notes')`)).rejects.toThrow('The page uses IndexedDB');
   });
 });

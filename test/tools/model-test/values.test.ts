@@ -36,6 +36,8 @@ class Item {
     this.count = count;
   }
 }
+class Idle {}
+class Busy {}
 class HttpError extends Error {}
 
 function toForm(name: string): FormData {
@@ -83,6 +85,8 @@ describe('the equality', () => {
     ['the keys of a map', (day) => new Map([[new Temporal.PlainDate(2030, 1, day), 0]])],
     ['bytes', (byte) => Uint8Array.of(byte)],
     ['an instance', (count) => new Item(count)],
+    ['a hidden property', (value) => Object.defineProperty(new Item(0), 'id', { value })],
+    ['an instance without state', (kind) => (kind === 1 ? new Idle() : new Busy())],
     ['an instance with `equals`', (cents) => new Amount(cents)],
   ])('is exact for %s', async ([, make]) => {
     for (const compare of Object.values(PLACES)) {

@@ -1,5 +1,8 @@
+import { scrypt } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { promisify } from 'node:util';
+import { gzip } from 'node:zlib';
 import { describe, expect, it } from 'vitest';
 import { type AnyStateMachine, createMachine, fromPromise } from 'xstate';
 import { sleepReally } from '../../../src/core/platform/real-time.ts';
@@ -146,10 +149,15 @@ describe('what a path leaves', () => {
 });
 
 describe('a step', () => {
-  it('waits for the files that it reads without an await', async () => {
+  it.for<[string, () => Promise<unknown>]>([
+    ['a file', () => readFile(import.meta.filename)],
+    ['scrypt', () => promisify(scrypt)('password', 'salt', 8)],
+    ['gzip', () => promisify(gzip)(new Uint8Array(1e6))],
+    ['Web Crypto', () => crypto.subtle.digest('SHA-256', new Uint8Array(1e6))],
+  ])('waits for %s, even if `send` does not', async ([, work]) => {
     const send = (app: { status: string }, { type }: { type: string }) =>
-      void readFile(import.meta.filename).then(() => (app.status = nextOf(app.status, type)));
-    expect((await testLamp(() => {}, { send })).uncovered).toEqual([]);
+      void work().then(() => (app.status = nextOf(app.status, type)));
+    expect((await testLamp(() => {}, { send, maxSteps: 3 })).steps).toBeGreaterThan(0);
   });
 
   it('says that a real timer may explain a difference', async () => {
@@ -157,7 +165,9 @@ describe('a step', () => {
     const send = (app: { status: string }) =>
       void sleepReally(600_000, controller.signal).then(() => (app.status = 'on'));
     const failure = await failureOf(testLamp(() => {}, { send }));
+    const { report } = await testLamp(() => sleepReally(600_000, controller.signal));
     controller.abort();
+    expect(report).toMatch('has started a real timer of 10 min');
     expect(failure.message).toMatch('has started a real timer of 10 min');
   });
 

@@ -170,7 +170,7 @@ async function* tick({ world, args: [delay, value, options] }: Call): AsyncGener
 function abortLater({ world, args: [delay] }: Call): AbortSignal {
   const controller = new AbortController();
   const reason = () => new DOMException('The operation was aborted due to timeout', 'TimeoutError');
-  new Timeout(world, delay, () => controller.abort(reason()));
+  new Timeout(world, delay, () => controller.abort(reason())).unref();
   return controller.signal;
 }
 
