@@ -1,3 +1,4 @@
+import { isMainThread } from 'node:worker_threads';
 import { awaitRealTurn, countIoEvents, sleepReally } from '../../core/platform/real-time.ts';
 import { durationText } from '../../core/runtime/introspection/labels.ts';
 import { watchResources } from './path-world.ts';
@@ -13,7 +14,8 @@ const JOB = /REQUEST$|^ZLIB$/;
 type Job = { ondone?: unknown; cb?: unknown };
 /** Node's own resources for input and output have names in capitals. Random bytes are drawn synchronously. */
 const INPUT_OR_OUTPUT = /^(?!RANDOMBYTESREQUEST)[A-Z\d_]+$/;
-const CONNECTIONS = ['TCPSocketWrap', 'ProcessWrap'];
+/** A test that runs in a thread always has a port to its runner. */
+const CONNECTIONS = ['TCPSocketWrap', 'ProcessWrap', ...(isMainThread ? ['MessagePort'] : [])];
 
 /** How long a step waits for its work. After that, the work counts as endless, and each step gets only `QUICK_TURNS`. */
 const MAX_SETTLE_MS = 2000;
@@ -62,7 +64,7 @@ export class RealWork {
       if (!timer._destroyed && timer.hasRef()) this.#timerMs = timer._idleTimeout;
   }
 
-  /** Whether the process has a socket or a child. One that was opened before the test creates no resource when it is used. */
+  /** Whether the process has a socket, a child or a worker. One that was opened before the test creates no resource when it is used. */
   get isConnected(): boolean {
     return process.getActiveResourcesInfo().some((type) => CONNECTIONS.includes(type));
   }
