@@ -17,6 +17,8 @@ type Call = PromiseWithResolvers<unknown> & {
   readonly isOptional: boolean;
 };
 
+type Outputs = { readonly [actor: string]: readonly unknown[] };
+
 /** The calls that an implementation makes to its stubs on one path, and the calls of the machine that they stand for. */
 export class Calls {
   /** The errors with which the path has ended calls. */
@@ -25,6 +27,11 @@ export class Calls {
   #unmatched: Call[] = [];
   /** By the actor and the number of the machine's call. */
   readonly #open = new Map<string, Call>();
+  readonly #outputs: Outputs;
+
+  constructor(outputs: Outputs = {}) {
+    this.#outputs = outputs;
+  }
 
   get isAnyOpen(): boolean {
     return this.#unmatched.length + this.#open.size > 0;
@@ -61,6 +68,15 @@ export class Calls {
     return null;
   }
 
+  /** Resolves the calls that the path has left open, each with its first example. An actor may have none on purpose. */
+  endAll(): void {
+    for (const { actor, resolve } of [...this.#open.values(), ...this.#unmatched.splice(0)]) {
+      const examples = Object.hasOwn(this.#outputs, actor) ? this.#outputs[actor]! : [undefined];
+      if (examples.length > 0) resolve(copyData(examples[0]));
+    }
+    this.#open.clear();
+  }
+
   /** Pairs the new calls with those that the machine has started in a step, in any order. @returns a difference, or null */
   match(started: readonly StartedCall[]): string | null {
     const nameOf = ({ actor, isRpc }: StartedCall) => (isRpc ? RPC : actor);
@@ -70,15 +86,16 @@ export class Calls {
         input === ANY_INPUT ||
         findDifference(`the input of "${actor}"`, wanted.input, input) === null);
     const calls = this.#unmatched;
-    this.#unmatched = [];
     const partners = pairUp(started, calls, fits);
     for (const [index, { call, actor }] of started.entries())
       if (partners[index]! >= 0) this.#open.set(`${call} ${actor}`, calls[partners[index]!]!);
+    // A failing path keeps the others, so that `endAll` finds them.
+    this.#unmatched = calls.filter(({ isOptional }, index) => !isOptional && !partners.includes(index));
     const missing = started.filter(
       ({ actor, isPromise, isRpc }, index) =>
         partners[index]! < 0 && (isPromise || isRpc || this.#used.has(actor)),
     );
-    const extra = calls.filter(({ isOptional }, index) => !isOptional && !partners.includes(index));
+    const extra = this.#unmatched;
     const [wanted] = missing;
     if (wanted === undefined && extra.length === 0) return null;
     const name = wanted ? nameOf(wanted) : extra[0]!.actor;

@@ -28,7 +28,7 @@ export async function execute(harness: AnyHarness, last: Trail, run?: TestRun): 
     await using own = new TestRun();
     return await execute(harness, last, own);
   }
-  const calls = new Calls();
+  const calls = new Calls(last.subject.model.outputs);
   const session = createSession(harness, last, run, calls);
   let [current, hasPassed] = [last, false];
   let timers: readonly PendingTimer[] = [];

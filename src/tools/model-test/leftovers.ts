@@ -1,23 +1,26 @@
 import { durationText } from '../../core/runtime/introspection/labels.ts';
 import { inWords } from '../../core/util/usage.ts';
+import type { Calls } from './calls.ts';
 import type { RealWork } from './real-work.ts';
 import { moveTimer, type Timer, VirtualTime } from './virtual-time.ts';
 
 /** Schedulers and batches wait at most so long. A longer timer may be a watchdog that ends the process. */
 const SHORT_MS = 1000;
-/** A timer that fires may start another, so many times in a row. */
-const ROUNDS = 3;
+/** A timer that fires may start another, and so may a call that ends. These are the longest such chains. */
+const ROUNDS = { timers: 3, calls: 10 };
 const MAX_LISTED = 5;
 
 /**
- * The timers that are pending at the end of their paths. Most belong to an instance that is gone, and must not disturb the
- * next one. But a module or a server that all paths share would wait for its timer for good.
+ * The timers and calls that are pending at the end of their paths. Most belong to an instance that is gone, and must not
+ * disturb the next one. But a module that all paths share would wait for them for good: a scheduler for its timer, and
+ * React for an action, with which it entangles all later ones.
  */
 export class Leftovers {
-  /** Whether a path is known to need the timers of earlier ones. */
+  /** Whether a path is known to need the end of what earlier ones have left. */
   areShared = false;
   readonly #work: RealWork;
   readonly #timers = new Set<Timer>();
+  readonly #calls = new Set<Calls>();
   readonly #names = new Set<string>();
 
   constructor(work: RealWork) {
@@ -25,11 +28,12 @@ export class Leftovers {
   }
 
   get isEmpty(): boolean {
-    return this.#timers.size === 0;
+    return this.#timers.size === 0 && this.#listOpenCalls().length === 0;
   }
 
-  /** Takes the timers of a path that has ended. */
-  collect({ timers }: VirtualTime): void {
+  /** Takes over from a path that has ended. */
+  collect({ timers }: VirtualTime, calls: Calls): void {
+    this.#calls.add(calls);
     for (const timer of [...timers]) {
       const { delayMs, traits } = timer;
       if (traits?.hasRef())
@@ -39,29 +43,40 @@ export class Leftovers {
     }
   }
 
-  /** If the timers are shared, fires them before a path, which takes over those that go on. */
+  /** If the leftovers are shared, ends them before a path, which takes over the timers that go on. */
   async handOver(time: VirtualTime): Promise<void> {
     if (!this.areShared) return;
-    await this.#fire(({ delayMs, traits }) => delayMs <= SHORT_MS || traits!.hasRef());
+    await this.#end(({ delayMs, traits }) => delayMs <= SHORT_MS || traits?.hasRef() === true);
     time.adopt([...this.#timers]);
   }
 
-  /** Fires the short timers at the end of a test, so that shared modules work in later tests. */
+  /** Ends the calls and fires the short timers at the end of a test, so that shared modules work in later tests. */
   release(): Promise<void> {
-    return this.#fire(({ delayMs }) => delayMs <= SHORT_MS);
+    return this.#end(({ delayMs }) => delayMs <= SHORT_MS);
   }
 
-  async #fire(isFired: (timer: Timer) => boolean): Promise<void> {
-    const chosen = [...this.#timers].filter(isFired);
-    if (chosen.length === 0) return;
+  #listOpenCalls(): Calls[] {
+    return [...this.#calls].filter(({ isAnyOpen }) => isAnyOpen);
+  }
+
+  /** An instance that was stopped may throw or reject, which says nothing about its machine. */
+  async #end(isFired: (timer: Timer) => boolean): Promise<void> {
+    if (this.isEmpty) return;
     using time = new VirtualTime(this.#work);
-    time.adopt(chosen);
-    for (let round = 0; round < ROUNDS; round += 1)
-      for (const timer of [...time.timers].filter(isFired).sort((a, b) => a.dueMs - b.dueMs)) {
-        // An instance that was stopped may throw, which says nothing about its machine.
-        if (time.timers.has(timer)) await Promise.try(() => time.fire(timer)).catch(() => {});
-        await this.#work.settle();
-      }
+    time.adopt([...this.#timers].filter(isFired));
+    const attempt = async (call: () => void) => {
+      await Promise.try(() => time.run(call)).catch(() => {});
+      await this.#work.settle();
+    };
+    for (let round = 0; round < ROUNDS.timers; round += 1) {
+      for (let chain = 0; chain < ROUNDS.calls && this.#listOpenCalls().length > 0; chain += 1)
+        await attempt(() => {
+          for (const calls of this.#listOpenCalls()) calls.endAll();
+        });
+      for (const timer of [...time.timers].filter(isFired).sort((a, b) => a.dueMs - b.dueMs))
+        if (time.timers.has(timer)) await attempt(() => time.fire(timer));
+    }
+    await time.wait(0).catch(() => {});
     for (const timer of [...time.timers]) moveTimer(timer, this.#timers);
   }
 

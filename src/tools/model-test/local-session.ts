@@ -114,7 +114,7 @@ export class LocalSession implements Session {
     const { stop } = this.#functions;
     using cleanup = new DisposableStack();
     cleanup.use(this.time);
-    cleanup.defer(() => this.#run.leftovers.collect(this.time));
+    cleanup.defer(() => this.#run.leftovers.collect(this.time, this.#calls));
     try {
       if (this.#started && stop) await this.#finish('stop', () => stop(this.#started!.app));
     } finally {

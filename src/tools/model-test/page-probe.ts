@@ -1,3 +1,4 @@
+import { SUSPENSE_THROTTLE } from './react.ts';
 import type { PendingTimer } from './session.ts';
 import { MAX_FRAMES } from './virtual-time.ts';
 
@@ -51,7 +52,8 @@ export const INSTALL_PROBE = `(numbers) => {
     globalThis[cancelName] = (id) => (forget(id), cancel(id));
     globalThis[startName] = (callback, option, ...args) => {
       if (typeof callback !== 'function') return start(callback, option, ...args);
-      const delayMs = createArguments ? 0 : Math.max(Math.trunc(option) || 0, Number(repeats));
+      const hasDelay = !createArguments && !${SUSPENSE_THROTTLE}.test(callback.name);
+      const delayMs = !hasDelay ? 0 : Math.max(Math.trunc(option) || 0, Number(repeats));
       const timer = { dueMs: Date.now() + delayMs, delayMs, repeats };
       const fire = (...given) => {
         timer.dueMs += delayMs;

@@ -2,10 +2,18 @@ import { isMainThread } from 'node:worker_threads';
 import { awaitRealTurn, countIoEvents, sleepReally } from '../../core/platform/real-time.ts';
 import { durationText } from '../../core/runtime/introspection/labels.ts';
 import { watchResources } from './path-world.ts';
+import { SUSPENSE_THROTTLE } from './react.ts';
 import { startStopwatch } from './waiting.ts';
 
 /** A real timer. Node has no public way to its delay and its state. */
-type NodeTimeout = { _idleTimeout: number; _repeat: number | null; _destroyed: boolean; hasRef(): boolean };
+type NodeTimeout = {
+  _idleTimeout: number;
+  _repeat: number | null;
+  _destroyed: boolean;
+  _onTimeout: () => void;
+  hasRef(): boolean;
+  refresh(): void;
+};
 
 /** The requests for files, names and connections. Each ends by itself, with one callback. */
 const REQUEST = /^(?:FSREQ|FILEHANDLECLOSEREQ|GET\w+REQWRAP|(?:TCP|PIPE)CONNECTWRAP)/;
@@ -89,7 +97,11 @@ export class RealWork {
 
   #isWaiting(): boolean {
     for (const [id, { ondone, cb }] of this.#jobs) if (!ondone && !cb) this.#jobs.delete(id);
-    for (const timer of this.#timers) if (timer._destroyed) this.#timers.delete(timer);
+    for (const timer of this.#timers) {
+      if (timer._destroyed) this.#timers.delete(timer);
+      else if (timer._idleTimeout > 1 && SUSPENSE_THROTTLE.test(timer._onTimeout.name))
+        Object.assign(timer, { _idleTimeout: 1 }).refresh();
+    }
     const hasNoDelay = (timer: NodeTimeout) => timer._idleTimeout <= 1 && timer._repeat === null;
     return this.#requests.size + this.#jobs.size > 0 || this.#timers.values().some(hasNoDelay);
   }

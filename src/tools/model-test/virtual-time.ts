@@ -7,6 +7,7 @@ import { MAX_TIMERS_PER_WAIT } from '../paths/moment.ts';
 import { toWholeMs } from '../paths/timers.ts';
 import { type OpenWorld, openWorld } from './async-world.ts';
 import { installPathWorld, type PathWorld } from './path-world.ts';
+import { ACT_WARNING, SUSPENSE_THROTTLE } from './react.ts';
 import type { RealWork } from './real-work.ts';
 
 export type Timer = {
@@ -24,9 +25,6 @@ export type Timer = {
 export const MAX_FRAMES = 10;
 /** After so many timers of a wait, only one in so many gets a turn of the event loop, unless it has asked for one. */
 const TIMERS_WITH_TURNS = 1000;
-
-/** React warns of each update outside of `act`, because a test may read too early. A step waits for the update itself. */
-const ACT_WARNING = /was not wrapped in act\(/;
 
 /** The paths that run now, in the order of their starts. */
 const running = new Set<VirtualTime>();
@@ -73,7 +71,7 @@ export class VirtualTime {
 
   /** @returns a function that cancels the timer */
   startTimer(givenMs: number, fire: () => void, traits?: TimerTraits, isObserver = false): () => void {
-    const delayMs = toWholeMs(givenMs);
+    const delayMs = SUSPENSE_THROTTLE.test(traits?.name ?? '') ? 0 : toWholeMs(givenMs);
     const realDueMs = isObserver ? enterAsync(null, readRealMs) + delayMs : undefined;
     const timer = { dueMs: this.#nowMs + delayMs, delayMs, fire, traits, home: this.timers, realDueMs };
     this.timers.add(timer);

@@ -19,6 +19,8 @@ beforeAll(async () => {
 const shows = (machine: string, implementation: string) =>
   new RegExp(`machine: +${machine}\n +implementation: ${implementation}`);
 const REACT = {
+  action: shows("'failed'", "'loaded'"),
+  Suspense: shows("'failed'", "'loaded'"),
   fireEvent: shows("'saving'", "'idle'"),
   'user-event': shows("'saving'", "'idle'"),
   frame: shows("'closed'", "'open'"),

@@ -140,6 +140,21 @@ describe('what a path leaves', () => {
     expect(uncovered).toEqual([]);
   });
 
+  it('does not block a queue that all paths share with a call that stays open', async () => {
+    let queue: Promise<unknown> = Promise.resolve();
+    const { paths } = await testModel({
+      machine: create({ context: ({ input }: never) => ({ input }), invoke: { src: 'charge' } }),
+      inputs: [1, 2],
+      steps: [{ kind: 'wait', waitMs: 1 }],
+      start({ stubs }) {
+        queue = queue.then(() => stubs.charge!());
+      },
+      read: () => ({}),
+    });
+    await queue;
+    expect(paths).toBe(2);
+  });
+
   it('does not fire into the next path', async () => {
     let [drafts, paths] = [0, 0];
     const start = () => ({ status: drafts === 0 ? 'off' : 'dirty', number: paths++ });

@@ -4,7 +4,12 @@
 export type Source = 'Date.now()' | 'performance.now()' | 'Math.random()' | 'crypto';
 
 /** What a world may ask about a timer that a program has started. */
-export type TimerTraits = { readonly repeats: boolean; hasRef(): boolean };
+export type TimerTraits = {
+  readonly repeats: boolean;
+  /** The name of the program's callback; empty for a promise. */
+  readonly name: string;
+  hasRef(): boolean;
+};
 
 /** What a world leaves out stays real. */
 export type World = {

@@ -16,18 +16,20 @@ class Timeout {
   readonly #delayMs: number;
   readonly #callback: () => void;
   readonly repeats: boolean;
+  readonly name: string;
   #cancel = () => {};
   #isClosed = false;
   #hasRef = true;
   #number: number | undefined;
 
-  constructor(world: World, delay: unknown, callback: () => void, repeats = false) {
+  constructor(world: World, delay: unknown, callback: () => void, repeats = false, name = '') {
     // Node fires a timer at once if its delay does not fit into 32 bits.
     const delayMs = Number(delay) > 0 && Number(delay) < 2 ** 31 ? Number(delay) : 0;
     this.#world = world;
     this.#delayMs = repeats ? Math.max(1, delayMs) : delayMs;
     this.#callback = callback;
     this.repeats = repeats;
+    this.name = name;
     this.refresh();
   }
 
@@ -106,7 +108,13 @@ function callbackTimer(path: string, hasDelay: boolean, repeats = false): Entry 
     // The real function throws the usual error.
     if (typeof callback !== 'function') return real();
     const delay = hasDelay ? args.shift() : 0;
-    const timeout: Timeout = new Timeout(world, delay, () => callback.apply(timeout, args), repeats);
+    const timeout: Timeout = new Timeout(
+      world,
+      delay,
+      () => callback.apply(timeout, args),
+      repeats,
+      callback.name,
+    );
     return timeout;
   };
   return timer(path, start);

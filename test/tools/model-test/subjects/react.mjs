@@ -5,14 +5,14 @@ import { assign, fromPromise, setup } from 'xstate';
 import { printVerdicts } from './verdicts.mjs';
 
 const { window } = new JSDOM('<body></body>', { pretendToBeVisual: true });
-const { document, requestAnimationFrame, cancelAnimationFrame } = window;
-Object.assign(globalThis, { window, document, requestAnimationFrame, cancelAnimationFrame });
+const { document, FormData, requestAnimationFrame, cancelAnimationFrame } = window;
+Object.assign(globalThis, { window, document, FormData, requestAnimationFrame, cancelAnimationFrame });
 globalThis.IS_REACT_ACT_ENVIRONMENT = true;
 
 if (process.argv[2] === 'first') await import('actorum/testing');
 const { cleanup, fireEvent, render, screen } = await import('@testing-library/react');
 const { userEvent } = await import('@testing-library/user-event');
-const { createElement: h, useEffect, useState } = await import('react');
+const { createElement: h, Suspense, use, useActionState, useEffect, useState } = await import('react');
 const { testModel } = await import('actorum/testing');
 
 const saving = setup({ actors: { save: fromPromise(async () => {}) } }).createMachine({
@@ -60,6 +60,43 @@ function Drawer({ hasBug }) {
   return h('p', null, h('button', { onClick }, 'toggle'), h('output', null, status));
 }
 
+const loading = setup({ actors: { load: fromPromise(async () => {}) } }).createMachine({
+  initial: 'idle',
+  states: {
+    idle: { on: { load: 'loading' } },
+    loading: { invoke: { src: 'load', onDone: 'loaded', onError: 'failed' } },
+    loaded: {},
+    failed: {},
+  },
+});
+const toStatus = (request, hasBug) =>
+  request.then(
+    () => 'loaded',
+    () => (hasBug ? 'loaded' : 'failed'),
+  );
+
+/** React keeps every later action pending while one of an earlier path is. */
+function ActionForm({ load, hasBug }) {
+  const [status, action, isPending] = useActionState(() => toStatus(load(), hasBug), 'idle');
+  const button = h('button', { disabled: isPending || status !== 'idle' }, 'load');
+  return h('form', { action }, button, h('output', null, isPending ? 'loading' : status));
+}
+
+const Result = ({ request }) => h('output', null, use(request));
+
+/** React delays the content of a boundary after its fallback. */
+function LazyPanel({ load, hasBug }) {
+  const [request, setRequest] = useState(null);
+  const button = h('button', { onClick: () => request ?? setRequest(toStatus(load(), hasBug)) }, 'load');
+  const fallback = h('output', null, 'loading');
+  return h(
+    'p',
+    null,
+    button,
+    request ? h(Suspense, { fallback }, h(Result, { request })) : h('output', null, 'idle'),
+  );
+}
+
 const harness = {
   send: (_view, { type }) => fireEvent.click(screen.getByText(type)),
   read: () => document.querySelector('output').textContent,
@@ -74,7 +111,18 @@ const testButton = (hasBug, options) =>
     ...options,
   });
 
+const testLoading = (Component) => (hasBug) =>
+  testModel({
+    machine: loading,
+    start: ({ stubs }) => render(h(Component, { load: stubs.load, hasBug })),
+    ...harness,
+    // Testing Library's events run in a synchronous `act`, in which React does not resume a component that suspends.
+    send: () => screen.getByText('load').click(),
+  });
+
 await printVerdicts({
+  action: testLoading(ActionForm),
+  Suspense: testLoading(LazyPanel),
   fireEvent: testButton,
   'user-event': (hasBug) =>
     testButton(hasBug, {
