@@ -114,7 +114,7 @@ describe('a page', { timeout: 600_000 }, () => {
       send: (page, { type }) => page.click(`#${type}`),
       read: (page) => page.textContent('output'),
       expected: ({ value, context }) => `${value} ${context.text}`,
-      maxSteps: SOAK ? 300 : 40,
+      maxSteps: SOAK ? 300 : 70,
     });
     expect(uncovered).toEqual([]);
   });

@@ -69,7 +69,7 @@ async function test({ open, send, read }, isShared, hasBug) {
       send,
       read,
       stop: () => isShared || server.close(),
-      maxSteps: 60,
+      maxSteps: 100,
     });
   } finally {
     await server.close();

@@ -101,7 +101,7 @@ const harness = {
   send: (_view, { type }) => fireEvent.click(screen.getByText(type)),
   read: () => document.querySelector('output').textContent,
   stop: cleanup,
-  maxSteps: 40,
+  maxSteps: 100,
 };
 const testButton = (hasBug, options) =>
   testModel({
