@@ -18,8 +18,14 @@ export type MergedEntry = { readonly ts: number; readonly deleted: boolean; read
 /**
  * The fields that a write and a deletion share. In mode lww, a change with `supersedes` gets a timestamp above that of
  * the node's current entry. So it always wins on that node. `actorum serve` sets it, and a Maelstrom node does not.
+ * The timestamp is then also above `afterTs`, that of an earlier write of the client which this node may lack.
  */
-type Change = { readonly key: Json; readonly context: VectorPairs; readonly supersedes?: boolean };
+type Change = {
+  readonly key: Json;
+  readonly context: VectorPairs;
+  readonly supersedes?: boolean;
+  readonly afterTs?: number;
+};
 
 /** The operations that a client can request. `context` is the version vector of what the client has seen of the key. */
 export type StoreOperation =

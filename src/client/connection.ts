@@ -3,6 +3,7 @@ import { createActor } from 'xstate';
 import { type SessionEvent, sessionMachine } from '../../machines/session/session.machine.ts';
 import { formatToken, parseToken, type SessionToken } from '../../machines/session/token.ts';
 import type { Consistency } from './options.ts';
+import { OwnWrites } from './own-writes.ts';
 import type { ConnectionPool } from './pool.ts';
 
 /** One session on the connections of a client. Creating it sends nothing, and it needs no cleanup. */
@@ -12,6 +13,8 @@ export class ClientConnection {
   readonly ownsPool: boolean;
   /** The default for reads. */
   readonly consistency: Consistency;
+  /** Null for a strict session, which always asks for its whole token. */
+  readonly ownWrites: OwnWrites | null;
   /** A malformed token, until a call has reported it. */
   malformedToken: string | null = null;
   readonly #session = createActor(sessionMachine).start();
@@ -25,6 +28,7 @@ export class ClientConnection {
     this.pool = pool;
     this.ownsPool = text === undefined;
     this.consistency = this.ownsPool ? pool.options.consistency : 'session';
+    this.ownWrites = this.consistency === 'session' ? null : new OwnWrites();
     this.#shown.subscribe((event) => this.#session.send(event));
     if (!text) return;
     const token = parseToken(text);

@@ -5,7 +5,7 @@ import { parseDate, wallClockMs } from './platform.ts';
 import type { ClusterRequest } from './request.ts';
 import { inBrief, type Refusal } from './request-failed.ts';
 import { parseEtag, WRITTEN } from './wire/etags.ts';
-import { SESSION } from './wire/sessions.ts';
+import { SESSION, STAMP } from './wire/sessions.ts';
 
 /** What the responses of a node mean, and the errors without a response. */
 
@@ -29,6 +29,8 @@ export type ServedReply = {
   readonly mode: string | null;
   /** The session token of the conflict store; empty for a read. */
   readonly token?: string;
+  /** The signed timestamp of a write to the conflict store in mode `lww`. */
+  readonly stamp?: string | null;
   /** The node may not have seen the session's token. */
   readonly stale?: true;
 };
@@ -94,7 +96,8 @@ export function classify(request: ClusterRequest, response: RawResponse): Served
     status === 404 && isRead && ((header(INDEX) ?? mode) !== null || (readsKey && isMissingKey(body)));
   if (status >= 300 && !isMissing) return refusal(request, response);
   if (body === undefined) return unusable(`the response is not JSON: ${inBrief(text)}`);
-  if (mode !== null) return { status, body, index: 0, written: 0, mode, token: header(SESSION) ?? '' };
+  if (mode !== null)
+    return { status, body, index: 0, written: 0, mode, token: header(SESSION) ?? '', stamp: header(STAMP) };
   // The body of a key is the user's value, which may have a field `index` of its own.
   const index = (isRead ? parseIndex(header(INDEX)) : null) ?? (readsKey ? null : indexIn(body));
   if (index === null) {

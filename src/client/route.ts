@@ -6,6 +6,8 @@ import { LEAST_TIME_TO_WAIT_MS } from './wire/sessions.ts';
 
 /** One URL may be a load balancer, so a round has at least this many attempts. */
 const MIN_ATTEMPTS = 3;
+/** A balancer may choose at random. Of three nodes, so many attempts miss the right one once in 3,000 calls. */
+const BALANCER_ATTEMPTS = 20;
 /** The pause after a round in which no node had the token. */
 const ROUND_PAUSE_MS = 100;
 /** The pause of a call after a partial outage without `Retry-After`. */
@@ -18,7 +20,10 @@ const RECENT_MS = 5000;
  *
  * - In a partial outage, such as that of one actor's owner, the call waits before it asks that node again.
  * - If a node lacks the session's token, or a majority for a write, the call asks the others in a *round*. After each
- *   round it asks for less: first it drops the token, unless its session is strict, and then the majority.
+ *   round it asks for less. A write first gives up the majority, so that one node keeps all writes of the client. Only
+ *   then does a call ask for less of its token, unless its session is strict.
+ * - In its last round with a token, a read also asks the nodes that have failed recently, because it would otherwise
+ *   return an older value than the client has written.
  */
 export class Route {
   /** The latest node that has responded to a probe. */
@@ -31,6 +36,8 @@ export class Route {
   /** The nodes that have lacked the token, and a majority, in this round, once for each attempt. */
   #behind: ClusterNode[] = [];
   #cutOff: ClusterNode[] = [];
+  /** The nodes that have been silent in this call, or have failed in its last round with a token. */
+  readonly #unreachable: ClusterNode[] = [];
   #pausedUntilMs: Map<ClusterNode, number> | null = null;
 
   constructor(nodes: Nodes, session: SessionCall, isWrite: boolean) {
@@ -42,17 +49,22 @@ export class Route {
   /** Returns the client's current node, or another one if that cannot serve this call. */
   choose(nowMs: number): ClusterNode {
     const current = this.#nodes.choose(nowMs);
-    const node = this.#avoids(current, nowMs) ? (this.#findDetour(current, nowMs) ?? current) : current;
+    const node = this.#avoids(current, nowMs) ? (this.#findUntried(nowMs) ?? current) : current;
     if (this.#pausedUntilMs === null || this.getReadyAtMs(node) <= nowMs) return node;
     return this.#nodes.all.reduce((a, b) => (this.getReadyAtMs(b) < this.getReadyAtMs(a) ? b : a), node);
   }
 
   /** Returns when this call may ask a node. */
   getReadyAtMs(node: ClusterNode): number {
-    return Math.max(node.readyAtMs, this.#pausedUntilMs?.get(node) ?? 0);
+    return this.#mustAsk(node) ? 0 : Math.max(node.readyAtMs, this.#pausedUntilMs?.get(node) ?? 0);
+  }
+
+  #mustAsk(node: ClusterNode): boolean {
+    return this.#session.isNarrowed && !this.#unreachable.includes(node);
   }
 
   #avoids(node: ClusterNode, nowMs: number): boolean {
+    if (this.#session.isNarrowed && !this.#mustAsk(node)) return true;
     return this.#behind.includes(node) || this.#lacksMajority(node, nowMs);
   }
 
@@ -66,16 +78,9 @@ export class Route {
     return !this.#session.isStrict || this.#behind.length === 0 || this.#cutOff.length > 0;
   }
 
-  #findDetour(current: ClusterNode, nowMs: number): ClusterNode | undefined {
-    const untried = this.#findUntried(nowMs);
-    if (untried !== undefined || this.#session.isStrict || !this.#lacksMajority(current, nowMs))
-      return untried;
-    // A node that lacks only the token will do after this round.
-    return this.#behind.findLast((node) => this.#isUsable(node, nowMs));
-  }
-
   #findUntried(nowMs: number): ClusterNode | undefined {
-    return this.#nodes.all.find((node) => !this.#avoids(node, nowMs) && this.#isUsable(node, nowMs));
+    const untried = this.#nodes.all.filter((node) => !this.#avoids(node, nowMs));
+    return untried.find((node) => this.#isUsable(node, nowMs)) ?? untried.find((node) => this.#mustAsk(node));
   }
 
   #isUsable(node: ClusterNode, nowMs: number): boolean {
@@ -96,9 +101,8 @@ export class Route {
 
   /** Limits the wait for a silent node, so that time remains for a stale read from one that responds. */
   limitTimeout(timeoutMs: number, leftMs: number): number {
-    return this.#session.isStrict || this.#behind.length === 0
-      ? timeoutMs
-      : Math.min(timeoutMs, Math.ceil(leftMs / 2));
+    const mayBeStale = this.#session.isNarrowed || (!this.#session.isStrict && this.#behind.length > 0);
+    return mayBeStale ? Math.min(timeoutMs, Math.ceil(leftMs / 2)) : timeoutMs;
   }
 
   /** Notes a success. After a detour, later calls start at this node, unless it suits only this session's token. */
@@ -123,28 +127,45 @@ export class Route {
       this.#pausedUntilMs ??= new Map();
       this.#pausedUntilMs.set(node, nowMs + jitter * (failure.pauseMs ?? PARTIAL_PAUSE_MS));
     }
-    if (!failure.isBehind && !failure.isCutOff) return 0;
-    (failure.isBehind ? this.#behind : this.#cutOff).push(node);
-    return this.#hasAskedEnough && this.#findUntried(nowMs) === undefined ? this.#endRound(leftMs) : 0;
+    const { isNarrowed } = this.#session;
+    if (failure.isBehind) this.#behind.push(node);
+    else if (failure.isCutOff) this.#cutOff.push(node);
+    else {
+      if (failure.isSilence || (isNarrowed && !failure.isOverloaded && !failure.isTooLarge))
+        this.#unreachable.push(node);
+      if (!isNarrowed) return 0;
+    }
+    const isOver = this.#hasAskedEnough(leftMs) && this.#findUntried(nowMs) === undefined;
+    return isOver ? this.#endRound(nowMs, leftMs) : 0;
+  }
+
+  /** Whether the client has the URLs of the nodes themselves, and not those of load balancers. */
+  get #listsNodes(): boolean {
+    return this.#nodes.all.length >= MIN_ATTEMPTS;
   }
 
   /**
    * A repetition helps if it reaches another node behind a load balancer, or gives the token time to arrive. So a client
-   * that lists the nodes themselves asks each only once for a majority.
+   * that lists the nodes themselves asks each only once for a majority, or for a part of its token.
    */
-  get #hasAskedEnough(): boolean {
-    const listsNodes = this.#nodes.all.length >= MIN_ATTEMPTS;
-    return this.#passed >= MIN_ATTEMPTS || (listsNodes && this.#behind.length === 0);
+  #hasAskedEnough(leftMs: number): boolean {
+    const { isNarrowed } = this.#session;
+    if (this.#listsNodes && (isNarrowed || this.#behind.length === 0)) return true;
+    const triesLonger = isNarrowed && this.#nodes.all.length === 1 && leftMs >= LEAST_TIME_TO_WAIT_MS;
+    return this.#passed >= (triesLonger ? BALANCER_ATTEMPTS : MIN_ATTEMPTS);
   }
 
-  #endRound(leftMs: number): number | null {
-    const dropsToken = this.#behind.length > 0 && !this.#session.isStrict;
-    const dropsMajority = !dropsToken && this.#cutOff.length > 0;
-    this.#behind = [];
-    this.#cutOff = dropsToken ? [...new Set(this.#cutOff)] : [];
-    this.maySettle ||= dropsMajority;
-    if (dropsToken) this.#session.dropToken();
-    if (dropsToken || dropsMajority) return 0;
+  #endRound(nowMs: number, leftMs: number): number | null {
+    const settles = this.#nodes.all.some((node) => this.#lacksMajority(node, nowMs));
+    const asksForLess = !settles && this.#session.askForLess();
+    // A node that has just lacked the token is not asked for it again.
+    if (!settles || !this.#listsNodes) this.#behind = [];
+    this.#cutOff = [];
+    if (settles || asksForLess) {
+      // Without its token, a write may find a majority again.
+      this.maySettle = settles;
+      return 0;
+    }
     // The deadline must not interrupt an attempt, because the outcome of a write would be unknown.
     return leftMs < LEAST_TIME_TO_WAIT_MS / 2 ? null : ROUND_PAUSE_MS;
   }

@@ -1,9 +1,9 @@
-import { parseToken, type SessionToken } from '../../machines/session/token.ts';
+import { type ClockToken, formatToken, parseToken, type SessionToken } from '../../machines/session/token.ts';
 import type { ClientConnection } from './connection.ts';
 import type { ClusterRequest } from './request.ts';
 import { inBrief, RequestFailed } from './request-failed.ts';
 import { type FailedAttempt, INDEX, type ServedReply } from './responses.ts';
-import { describeRefusedToken, LEAST_TIME_TO_WAIT_MS, SESSION } from './wire/sessions.ts';
+import { describeRefusedToken, LEAST_TIME_TO_WAIT_MS, SESSION, STAMP } from './wire/sessions.ts';
 
 /** Without the token of a write, a later read of the session could miss that write. */
 const NO_TOKEN: FailedAttempt = {
@@ -20,8 +20,9 @@ export class SessionCall {
   /** The session's token at the start of the call. A later one could keep moving ahead of the nodes. */
   readonly #token: SessionToken;
   readonly #tokenText: string;
-  /** Whether the call has dropped the token. */
-  #isStale = false;
+  readonly #request: ClusterRequest;
+  /** The part of the token that the call still asks for, once it has given up on the whole. Empty if it asks for none. */
+  #part: ClockToken | null = null;
   /** The header in which the latest attempt has carried the token. */
   #header: typeof INDEX | typeof SESSION | null = null;
 
@@ -30,6 +31,7 @@ export class SessionCall {
     const { malformedToken, consistency, token } = connection;
     this.#connection = connection;
     this.isStrict = consistency === 'session' || request.consistency === 'session';
+    this.#request = request;
     this.#token = token;
     this.#tokenText = connection.tokenText;
     if (malformedToken === null) return;
@@ -49,18 +51,40 @@ export class SessionCall {
     return this.#connection.ownsPool;
   }
 
-  /** Continues without the token, and marks the result as stale. */
-  dropToken(): void {
-    this.#isStale = true;
+  /** Whether the call is a read that asks only for the latest writes of its own keys. */
+  get isNarrowed(): boolean {
+    return this.#part !== null && this.#part.length > 0;
+  }
+
+  /**
+   * Asks for a smaller part of the token, and marks the result as stale. A read first keeps the latest writes of its own
+   * keys. A write needs none: its timestamp or its context orders it after the earlier ones.
+   * @returns false if the session is strict, or no part is left
+   */
+  askForLess(): boolean {
+    if (this.isStrict || this.#part?.length === 0) return false;
+    const { method, path, key } = this.#request;
+    const ownWrites = this.#connection.ownWrites!;
+    if (this.#part !== null || method !== 'GET') this.#part = [];
+    else this.#part = path.startsWith('/kv/') ? ownWrites.coverKey(key) : ownWrites.coverPrefix(key);
+    return true;
   }
 
   /** Adds the token to an attempt that needs it. */
   addToken(request: ClusterRequest, leftMs: number): ClusterRequest {
     this.#header = this.#chooseHeader(request);
     if (this.#header === null) return request;
-    const headers = { ...request.headers, [this.#header]: this.#isStale ? '0' : this.#tokenText };
-    if (this.#header === SESSION && leftMs < LEAST_TIME_TO_WAIT_MS)
-      headers['actorum-timeout-ms'] = String(leftMs);
+    const part = this.#part;
+    const headers = {
+      ...request.headers,
+      [this.#header]: part === null ? this.#tokenText : formatToken(part),
+    };
+    // The nodes have already waited for the whole token.
+    const timeoutMs = this.isNarrowed ? Math.min(leftMs, LEAST_TIME_TO_WAIT_MS - 1) : leftMs;
+    if (this.#header === SESSION && timeoutMs < LEAST_TIME_TO_WAIT_MS)
+      headers['actorum-timeout-ms'] = String(timeoutMs);
+    const stamp = part !== null && request.method !== 'GET' && this.#connection.ownWrites!.stamp;
+    if (stamp) headers[STAMP] = stamp;
     return { ...request, headers };
   }
 
@@ -70,7 +94,7 @@ export class SessionCall {
       return consistency === 'session' ? INDEX : null;
     // A node of the previous release lets a write replace its entry only with this header.
     if (token === 0) return this.isStrict && method !== 'GET' ? SESSION : null;
-    return this.#isStale && method === 'GET' ? null : SESSION;
+    return this.#part?.length === 0 && method === 'GET' ? null : SESSION;
   }
 
   /** Updates the session with the result of an attempt, and returns what that result means for the call. */
@@ -84,15 +108,17 @@ export class SessionCall {
       } else if (request.method !== 'GET') {
         const token = parseToken(result.token);
         if (token !== null)
-          connection.saw(token, this.#header === SESSION && !this.#isStale ? this.#token : 0);
+          connection.saw(token, this.#header === SESSION && this.#part === null ? this.#token : 0);
         else if (this.isStrict) return NO_TOKEN;
+        // A node names the write itself last.
+        if (Array.isArray(token)) connection.ownWrites?.add(request.key, token.at(-1), result.stamp ?? null);
       }
-      return this.#isStale ? { ...result, stale: true } : result;
+      return this.#part === null ? result : { ...result, stale: true };
     }
     if (result.newToken === undefined) return result;
-    connection.restart(result.newToken, this.#token);
+    if (this.#part === null) connection.restart(result.newToken, this.#token);
     if (this.isStrict || this.#header !== SESSION) return result;
-    this.#isStale = true;
+    this.#part = [];
     return { ...result, isTransient: true, isBehind: true };
   }
 

@@ -74,6 +74,14 @@ describe('a write to the conflict store', () => {
     ],
     [
       ['cut off', 'behind', 'behind'],
+      ['cut off', 'cut off'],
+    ],
+    [
+      ['down', 'behind', 'cut off'],
+      ['cut off', 'cut off'],
+    ],
+    [
+      ['down', 'behind', 'behind'],
       ['behind', 'behind'],
     ],
     [
@@ -82,11 +90,11 @@ describe('a write to the conflict store', () => {
     ],
     [
       ['unaware', 'behind', 'behind'],
-      ['unaware', 'behind'],
+      ['unaware', 'unaware'],
     ],
     [
       ['unaware', 'behind'],
-      ['unaware', 'behind'],
+      ['unaware', 'unaware'],
     ],
     [
       ['unaware', 'silent', 'silent'],

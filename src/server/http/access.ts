@@ -94,7 +94,7 @@ export function checkToken(
 
 /** The response headers that scripts on other origins may read. */
 const EXPOSED =
-  'ETag, Actorum-Written, Actorum-Index, Actorum-Session, Actorum-Cursor, Actorum-Mode, Actorum-Forwarded, Retry-After, WWW-Authenticate, Allow';
+  'ETag, Actorum-Written, Actorum-Index, Actorum-Session, Actorum-Stamp, Actorum-Cursor, Actorum-Mode, Actorum-Forwarded, Retry-After, WWW-Authenticate, Allow';
 /** How long browsers may cache a CORS preflight response. Two hours is the maximum that Chromium allows. */
 const PREFLIGHT_SECONDS = 7200;
 

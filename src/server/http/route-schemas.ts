@@ -121,6 +121,8 @@ export const HEADERS = {
   'Actorum-Index': 'Any node that has applied this index may respond',
   'Actorum-Session':
     'The same header from the response to the latest write, or `0` for a new session. Only a node that has the writes of this session responds',
+  'Actorum-Stamp':
+    'The same header from the response to an earlier write. This write gets a higher timestamp, even at a node that lacks that one',
   'Actorum-Majority': '`true`: a node that reaches no majority responds with 503, and changes nothing',
   'Actorum-Context':
     'The `context` of a response about this key. The change replaces the versions that it has seen',
@@ -541,7 +543,7 @@ const SIBLINGS = { values: listOf(ANY), conflict: FLAG, context: TEXT };
 export function conflictOperations(mode: Mode): RouteOperations {
   const { headers, read, item, written, deleted } = {
     lww: {
-      headers: [...SESSION, 'Actorum-Majority'] as const,
+      headers: [...SESSION, 'Actorum-Majority', 'Actorum-Stamp'] as const,
       read: ANY,
       item: { value: ANY, ts: NUMBER },
       written: { ts: NUMBER },

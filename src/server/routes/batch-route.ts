@@ -39,6 +39,7 @@ const CALL_HEADERS: readonly string[] = [
   'if-none-match',
   'actorum-index',
   'actorum-session',
+  'actorum-stamp',
   'actorum-context',
   'actorum-timeout-ms',
   'content-type',

@@ -6,7 +6,7 @@ import { jsonList, jsonObject, toJson } from '../../../machines/json-text.ts';
 import { read } from '../../../machines/register/versions.ts';
 import type { ClockToken } from '../../../machines/session/token.ts';
 import { MAJORITY } from '../../client/wire/majority.ts';
-import { SESSION } from '../../client/wire/sessions.ts';
+import { SESSION, STAMP } from '../../client/wire/sessions.ts';
 import { monotonicMs } from '../../core/platform/clock.ts';
 import { OVERLOADED_ERROR } from '../../core/replica/gossip/conflict-store-replica.ts';
 import type { Readiness } from '../../core/replica/gossip/readiness.ts';
@@ -28,7 +28,7 @@ import {
   partlyUnavailable,
   unavailable,
 } from '../util/http-error.ts';
-import { awaitSession, whenDurable } from './conflict-sessions.ts';
+import { awaitSession, parseStamp, whenDurable } from './conflict-sessions.ts';
 import { addRegisterRoute, type Register } from './register-route.ts';
 
 /** The `/kv` routes of the leaderless conflict store. Each node serves them from its local state. */
@@ -67,6 +67,8 @@ type Call = {
   readonly token: ClockToken | null;
   /** Whether the request is a write, and the node expects a majority to confirm it. */
   readonly expectsMajority: boolean;
+  /** Whether a write gets `Actorum-Stamp`. A node of format 26 would refuse that header in a batch. */
+  readonly issuesStamp: boolean;
 };
 
 export function addConflictRoutes(routes: RouteContext, node: ConflictNode): void {
@@ -89,7 +91,8 @@ export function addConflictRoutes(routes: RouteContext, node: ConflictNode): voi
       const expectsMajority = action === 'kv.write' && node.reachesMajority;
       if (action === 'kv.write' && needsMajority(request) && !expectsMajority) throw cutOff(node);
       const token = request.headers[SESSION] ? await awaitSession(node, request) : null;
-      return handle(node, key, { request, reply, token, expectsMajority });
+      const issuesStamp = routes.actors.format.current >= 27;
+      return handle(node, key, { request, reply, token, expectsMajority, issuesStamp });
     };
   addClientResource(routes, `${PREFIX}*`, {
     GET: checked('kv.read', readKey),
@@ -146,6 +149,8 @@ function checkHeaders({ mode }: ConflictNode, request: FastifyRequest): void {
   if (refused !== undefined) throw notSupported(refused.text);
   if (wantsEvents(request))
     throw notSupported('the conflict store cannot watch keys: their changes have no order. Read them again');
+  if (headers[STAMP] !== undefined && (mode === 'vv' || (method !== 'PUT' && method !== 'DELETE')))
+    throw notSupported('only PUT and DELETE in mode lww take Actorum-Stamp');
   if (headers['actorum-context'] === undefined) return;
   if (mode === 'lww')
     throw notSupported('Actorum-Context needs --mode vv; in mode lww the latest timestamp wins');
@@ -299,7 +304,7 @@ async function change(
   const wanted = required ?? chooseMajority(node, call);
   const shortage = node.findShortage(op.key, 'value' in op);
   if (shortage !== null) throw partlyUnavailable(shortage);
-  const written = node.request({ ...op, supersedes: true }, bytes);
+  const written = node.request({ ...op, supersedes: true, ...parseStamp(node, request) }, bytes);
   const newToken = node.issueToken(token ?? []);
   const copied = wanted.copies > 1 && wanted.timeoutMs > 0 ? node.awaitCopies(op.key, wanted) : 1;
   const outcome = await written;
@@ -310,6 +315,7 @@ async function change(
     reply.code(202);
   }
   if (outcome.type !== 'error') reply.header(SESSION, newToken);
+  if (outcome.type === 'stamped' && call.issuesStamp) reply.header(STAMP, node.encodeStamp(outcome.ts));
   if (outcome.type === 'stamped') return { ts: outcome.ts };
   if (outcome.type === 'versioned') return { context: node.encodeContext(op.key, outcome.vc) };
   const isRefused = outcome.type === 'error' && outcome.code === ERROR.temporarilyUnavailable;

@@ -1,12 +1,12 @@
 import type { FastifyRequest } from 'fastify';
 import { ERROR } from '../../../machines/error-codes.ts';
 import { type ClockToken, formatToken, parseToken } from '../../../machines/session/token.ts';
-import { describeRefusedToken, LEAST_TIME_TO_WAIT_MS, SESSION } from '../../client/wire/sessions.ts';
+import { describeRefusedToken, LEAST_TIME_TO_WAIT_MS, SESSION, STAMP } from '../../client/wire/sessions.ts';
 import { monotonicMs } from '../../core/platform/clock.ts';
 import { parseDeadline } from '../http/deadlines.ts';
 import { ENVELOPE_BYTES, failure } from '../http/route-helpers.ts';
 import type { ConflictNode } from '../stores/conflict/conflict-node.ts';
-import { HttpError, tokenRefused } from '../util/http-error.ts';
+import { HttpError, malformed, tokenRefused } from '../util/http-error.ts';
 
 /**
  * Verifies the token in `Actorum-Session`, and waits until a node of the conflict store has its writes.
@@ -37,6 +37,21 @@ export async function awaitSession(node: ConflictNode, request: FastifyRequest):
   throw tokenRefused(
     `${quote()} names writes that no member has, for example because a disk was lost`,
     node.omitMissing(token),
+  );
+}
+
+/**
+ * Returns the timestamp in `Actorum-Stamp` as a field of the write. A stamp that the node cannot verify is ignored: it is
+ * from another cluster, or from a node that started empty and may never return, so a refusal could last forever.
+ * @throws HttpError 400 if the header is malformed
+ */
+export function parseStamp(node: ConflictNode, { headers }: FastifyRequest): { afterTs: number } | null {
+  if (headers[STAMP] === undefined) return null;
+  const text = String(headers[STAMP]);
+  const afterTs = node.decodeStamp(text);
+  if (afterTs !== 'malformed') return afterTs === null ? null : { afterTs };
+  throw malformed(
+    `Actorum-Stamp is ${JSON.stringify(text.slice(0, 60))}; send this header from the response to an earlier write unchanged`,
   );
 }
 

@@ -539,7 +539,7 @@ export class ConflictStoreReplica implements Replica {
     const value = deleted ? null : op.value;
     const nowMs = this.#ports.wallMs();
     const ts = op.supersedes
-      ? this.#timestamps.issueAbove(nowMs, this.entry(name))
+      ? this.#timestamps.issueAbove(nowMs, this.entry(name), op.afterTs)
       : this.#timestamps.issue(nowMs, () => this.entry(name));
     this.#journal?.recordCounter('lastTs', this.#timestamps.lastTs);
     if (!this.#tracksEvents) this.#registers.put(name, { ts, deleted, value });

@@ -243,10 +243,11 @@ export class Timestamps {
    * Returns the timestamp for a write that must win against what this node has. It is like
    * `issue`, but also higher than the timestamp of the key's current entry or, if the key has none, of every collected
    * tombstone. If that puts it ahead of the wall clock, writes to other keys are not affected.
+   * @param afterTs a further timestamp that the result must exceed
    */
-  issueAbove(nowMs: number, entry: LwwEntry | null): number {
+  issueAbove(nowMs: number, entry: LwwEntry | null, afterTs: number | null = null): number {
     const ts = this.issue(nowMs, () => entry);
-    return Math.max(ts, nextTimestamp(nowMs, entry?.ts ?? this.#removedTs));
+    return Math.max(ts, nextTimestamp(nowMs, entry?.ts ?? this.#removedTs), nextTimestamp(nowMs, afterTs));
   }
 
   /** Records that a tombstone was garbage-collected, so that later writes to its key still get higher timestamps. */

@@ -40,7 +40,7 @@ import { timed } from '../timed-disk.ts';
 import { decodeContext, encodeContext, type Scope } from './contexts.ts';
 import type { DirectoryLabel } from './directory.ts';
 import { Signer, type Verification } from './signer.ts';
-import { encodeToken, eventsOf, verifyEvent } from './tokens.ts';
+import { decodeStamp, encodeStamp, encodeToken, eventsOf, verifyEvent } from './tokens.ts';
 
 export type ConflictNodeOptions = Pick<StoreOptions, 'mode' | 'gossipIntervalMs' | 'tombstoneGraceMs'> & {
   /** Milliseconds to add to the wall clock when timestamping a write. It simulates clock skew. */
@@ -472,6 +472,15 @@ export class ConflictNode {
    */
   issueToken(token: ClockToken): string {
     return encodeToken(this.#scope.signer, this.#replica.addLatestWrite(eventsOf(token)), token);
+  }
+
+  /** Signs the timestamp of a write for its client. */
+  encodeStamp(ts: number): string {
+    return encodeStamp(this.#scope.signer, ts);
+  }
+
+  decodeStamp(stamp: string): ReturnType<typeof decodeStamp> {
+    return decodeStamp(this.#scope.signer, stamp);
   }
 
   verifyEvent(event: SignedEvent): Verification {

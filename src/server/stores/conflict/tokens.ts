@@ -31,6 +31,21 @@ export function verifyEvent(signer: Signer, [actor, count, signature]: SignedEve
   return signer.verify(toSignedText([actor, count]), signature);
 }
 
+/** Returns the signed form of a write's timestamp. */
+export function encodeStamp(signer: Signer, ts: number): string {
+  return `${ts}:${signer.sign(`stamp ${ts}`)}`;
+}
+
+/**
+ * The inverse of `encodeStamp`.
+ * @returns null if this node cannot verify the signature, and `malformed` if the text is no stamp at all
+ */
+export function decodeStamp(signer: Signer, stamp: string): number | null | 'malformed' {
+  const [, ts, signature] = /^([\d.e-]{1,30}):(\w+\.[\w-]+)$/.exec(stamp) ?? [];
+  if (signature === undefined) return 'malformed';
+  return signer.verify(`stamp ${ts}`, signature) === 'valid' ? Number(ts) : null;
+}
+
 function toSignedText([actor, count]: VectorEntry): string {
   return `event ${actor}:${count}`;
 }
