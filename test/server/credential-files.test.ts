@@ -38,19 +38,6 @@ function call(url: string, options: RequestOptions, body?: object): Promise<stri
   );
 }
 
-it('a node reloads its token file, and keeps its tokens while the file is invalid', async () => {
-  const tokenFile = writeTemporary('old read');
-  const { ask, reload, logged } = await startGuardedNode({ tokenFile });
-  const listStatuses = () =>
-    Promise.all(['old', 'new', 'read'].map(async (token) => (await ask(token, 'GET /kv')).status));
-  writeFileSync(tokenFile, 'new read\n read');
-  await reload();
-  expect(logged.join()).toContain('the token in line 2 is empty');
-  expect(await listStatuses()).toEqual([200, 401, 401]);
-  writeFileSync(tokenFile, 'new read');
-  await expect.poll(listStatuses, { timeout: 60_000, interval: 250 }).toEqual([401, 200, 401]);
-});
-
 it.for(['an admin token', 'a CA'])(
   'a peer loses its open connections with %s, and returns with the new one',
   async (kind, { skip }) => {

@@ -14,20 +14,34 @@ const PLACEHOLDER = /^(["']?)(?:|undefined|null|None|\$[A-Z_][A-Z\d_]*|\$\{.+\}|
  * @throws Error if there is no token, or a line has another form. The message contains no token
  */
 export function parseClientTokens(file: string): readonly ClientToken[] {
+  const { tokens, problems } = readTokenLines(file);
+  if (problems.length > 0) throw new Error(problems[0]);
+  if (tokens.length === 0) throw new Error('it is empty; write a token and its permission into it');
+  return tokens;
+}
+
+/** Returns the tokens of the valid lines, and what is wrong with the others. A repeated token gets its lowest permission. */
+export function readTokenLines(file: string): {
+  tokens: readonly ClientToken[];
+  problems: readonly string[];
+} {
   const tokens = new Map<string, Rights>();
+  const problems: string[] = [];
   for (const [index, line] of file.split('\n').entries()) {
     const [text = '', word, ...more] = line.trim().split(/\s+/);
     if (text === '' || text.startsWith('#')) continue;
     if (isRights(text) || PLACEHOLDER.test(text))
-      throw new Error(`the token in line ${index + 1} is empty; check the variable that should contain it`);
-    if (!isRights(word) || more.length > 0)
-      throw new Error(`line ${index + 1} must have a token and one permission of ${RIGHTS.join(', ')}`);
-    if ((tokens.get(text) ?? word) !== word)
-      throw new Error(`line ${index + 1} repeats a token with another permission; give each its own token`);
-    tokens.set(text, word);
+      problems.push(`the token in line ${index + 1} is empty; check the variable that should contain it`);
+    else if (!isRights(word) || more.length > 0)
+      problems.push(`line ${index + 1} must have a token and one permission of ${RIGHTS.join(', ')}`);
+    else {
+      const earlier = tokens.get(text) ?? word;
+      if (earlier !== word)
+        problems.push(`line ${index + 1} repeats a token with another permission; give each its own token`);
+      tokens.set(text, includesRights(earlier, word) ? word : earlier);
+    }
   }
-  if (tokens.size === 0) throw new Error('it is empty; write a token and its permission into it');
-  return [...tokens].map(([text, rights]) => ({ text, rights }));
+  return { tokens: [...tokens].map(([text, rights]) => ({ text, rights })), problems };
 }
 
 export function includesRights(granted: Rights | null, needed: Rights): boolean {

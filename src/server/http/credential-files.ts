@@ -8,7 +8,7 @@ import { parseCertificates, parseTime, toTrustAnchors } from '../../core/platfor
 import { utcText, wallMs } from '../../core/platform/clock.ts';
 import type { Logger } from '../../core/platform/log.ts';
 import { describeFileError, formatFileOption } from '../../core/platform/secret-files.ts';
-import { type ClientToken, parseClientTokens } from '../../core/platform/token.ts';
+import { type ClientToken, parseClientTokens, readTokenLines } from '../../core/platform/token.ts';
 import { UsageError } from '../../core/util/usage.ts';
 import { decodeText } from '../../core/util/utf8.ts';
 import type { Credentials, Tls } from '../transport/sockets.ts';
@@ -38,6 +38,8 @@ type Settings = {
 type Group = {
   readonly files: readonly CredentialFile[];
   parse(): Partial<NodeCredentials>;
+  /** What applies if `parse` fails after the start. With null, the previous contents stay in use. */
+  salvage(): Partial<NodeCredentials> | null;
   /** Whether the files have changed since their contents were last taken into use. */
   isPending: boolean;
   /** Why the changed files are not in use; null if they have no known fault. */
@@ -70,7 +72,12 @@ export class CredentialFiles implements Live<NodeCredentials> {
     const clientCa = open('etcdClientCa');
     if (clientCa) this.#add([clientCa], () => ({ etcdClientCa: clientCa.parse(toTrustAnchors) }));
     const tokens = open('tokenFile');
-    if (tokens) this.#add([tokens], () => ({ tokens: parseTokens(tokens, needsAdminToken) }));
+    if (tokens)
+      this.#add(
+        [tokens],
+        () => ({ tokens: parseTokens(tokens, needsAdminToken) }),
+        () => salvageTokens(tokens),
+      );
     this.#expiries = listExpiries(this.current);
   }
 
@@ -78,7 +85,7 @@ export class CredentialFiles implements Live<NodeCredentials> {
     return this.#groups.length > 0;
   }
 
-  /** Whether a changed file cannot be used, so that the node still has its earlier contents. */
+  /** Whether a changed file cannot be used, or only in part. */
   get isStale(): boolean {
     return this.#groups.some(({ fault }) => fault !== null);
   }
@@ -108,9 +115,9 @@ export class CredentialFiles implements Live<NodeCredentials> {
     }
   }
 
-  #add(files: Group['files'], parse: Group['parse']): void {
+  #add(files: Group['files'], parse: Group['parse'], salvage: Group['salvage'] = () => null): void {
     this.current = { ...this.current, ...parse() };
-    this.#groups.push({ files, parse, isPending: false, fault: null });
+    this.#groups.push({ files, parse, salvage, isPending: false, fault: null });
   }
 
   #replace(group: Group, log: Logger): void {
@@ -118,9 +125,16 @@ export class CredentialFiles implements Live<NodeCredentials> {
       this.current = { ...this.current, ...group.parse() };
     } catch (error) {
       const { message } = error as Error;
-      if (message !== group.fault) log.warn(`${message}; the node keeps its previous credentials`);
+      const salvaged = group.salvage();
+      const outcome = salvaged
+        ? 'only the valid lines of the file apply now'
+        : 'the node keeps its previous credentials';
+      if (message !== group.fault) log.warn(`${message}; ${outcome}`);
       group.fault = message;
-      return;
+      if (salvaged === null) return;
+      group.isPending = false;
+      this.current = { ...this.current, ...salvaged };
+      return this.changes.next();
     }
     group.isPending = false;
     group.fault = null;
@@ -164,12 +178,12 @@ class CredentialFile {
   readonly title: string;
   /** Null for a pipe, which can be read only once. */
   readonly #path: string | null = null;
-  #content: string | Error;
+  #content: Buffer | NodeJS.ErrnoException;
 
   constructor(option: string, path: string) {
     this.title = formatFileOption(option, path);
     try {
-      this.#content = decodeText(readFileSync(path));
+      this.#content = readFileSync(path);
       if (statSync(path).isFile()) this.#path = resolve(path);
     } catch (error) {
       this.#content = error as Error;
@@ -180,17 +194,21 @@ class CredentialFile {
   async refresh(): Promise<boolean> {
     if (this.#path === null) return false;
     const before = this.#content;
-    this.#content = await readFile(this.#path)
-      .then(decodeText)
-      .catch((error: Error) => error);
+    this.#content = await readFile(this.#path).catch((error: Error) => error);
     return String(this.#content) !== String(before);
+  }
+
+  /** The text even if it is not UTF-8. It is empty if the file is missing, and null if it cannot be read. */
+  get text(): string | null {
+    if (Buffer.isBuffer(this.#content)) return this.#content.toString();
+    return this.#content.code === 'ENOENT' ? '' : null;
   }
 
   /** @throws UsageError that names the file, if it is unreadable or `parse` throws */
   parse<T>(parse: (text: string) => T): T {
     try {
-      if (typeof this.#content !== 'string') throw this.#content;
-      return parse(this.#content);
+      if (!Buffer.isBuffer(this.#content)) throw this.#content;
+      return parse(decodeText(this.#content));
     } catch (error) {
       throw new UsageError(
         `${this.title}: ${describeFileError(error)}`,
@@ -207,6 +225,11 @@ function parseTokens(file: CredentialFile, needsAdminToken: boolean): readonly C
     `${file.title} has no admin token, which nodes without TLS need to connect`,
     'add the same line "TOKEN admin" on all nodes',
   );
+}
+
+/** A fault in a token file must not keep a removed token alive. Only an error of the read says nothing about tokens. */
+function salvageTokens({ text }: CredentialFile): Partial<NodeCredentials> | null {
+  return text === null ? null : { tokens: readTokenLines(text).tokens };
 }
 
 export function listAdminTokens(tokens: NodeCredentials['tokens']): readonly string[] {
