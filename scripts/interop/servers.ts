@@ -76,7 +76,7 @@ export const nginx: Recipe = {
   needs: { nginx: "Debian's nginx" },
   async run(workspace) {
     workspace.write('poll.mjs', PLAIN_POLL);
-    const { url } = await startNode(workspace, 'actorum serve --actors poll.mjs');
+    const { url } = await startNode(workspace, 'actorum serve --actors poll.mjs --insecure');
     const { host, origin } = await findFreeUrl();
     const location = readBlock('access.md', 'proxy_pass').replace('http://127.0.0.1:7070', url);
     startNginx(workspace, `server { listen ${host}; ${location} }`);

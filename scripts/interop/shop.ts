@@ -77,7 +77,7 @@ async function startShop(workspace: Workspace, store: keyof typeof STORES) {
   const cluster = IDS.map((id, i) => `${id}=127.0.0.1:${relays[i]}`).join();
   const nodes = IDS.map((id, i) => {
     links.open(workspace, id, relays[i]!, peers[i]!);
-    const own = `--id=${id} --data-dir=${store}/${id} --http=127.0.0.1:${http[i]} --listen=127.0.0.1:${peers[i]}`;
+    const own = `--insecure --id=${id} --data-dir=${store}/${id} --http=127.0.0.1:${http[i]} --listen=127.0.0.1:${peers[i]}`;
     const start = () =>
       workspace.start('actorum', ['serve', `--cluster=${cluster}`, ...own.split(' '), ...STORES[store]]);
     return { id, url: `http://127.0.0.1:${http[i]}`, start, program: start() };

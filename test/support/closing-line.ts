@@ -4,6 +4,7 @@ import type { Reporter, SerializedError, TestModule, Vitest } from 'vitest/node'
 import { counted } from '../../src/core/util/format.ts';
 import { findBrowser } from './browser.ts';
 import { SOAK } from './more.ts';
+import { NGINX } from './nginx.ts';
 import { hasPgBouncer, hasPostgres } from './postgres.ts';
 import { isInstalled } from './programs.ts';
 
@@ -51,6 +52,7 @@ function describeSkips(skipped: number): string {
     PostgreSQL: hasPostgres,
     PgBouncer: hasPgBouncer,
     etcd: isInstalled('etcd') && isInstalled('etcdctl'),
+    nginx: NGINX !== undefined,
     openssl: isInstalled('openssl'),
     promtool: isInstalled('promtool'),
     Python: isInstalled('python3'),

@@ -18,6 +18,7 @@ import type { ActorService } from '../actors/actor-service.ts';
 import {
   type AccessOptions,
   checkOwnCertificate,
+  checkProxy,
   createOriginCheck,
   createRateLimit,
   findToken,
@@ -59,6 +60,8 @@ export type HttpOptions = {
   readonly origins?: readonly string[];
   /** The application's `authorize` hook. */
   readonly hook?: Hook | null;
+  /** Whether a node without tokens or a hook also serves the visitors of a proxy. */
+  readonly isInsecure?: boolean;
   readonly auditLog?: AuditLog;
   readonly budget?: ByteBudget;
   readonly etcdMetrics?: Registry | undefined;
@@ -106,6 +109,7 @@ export async function openHttp(options: HttpOptions): Promise<HttpServer> {
     host,
   };
   const checkOrigin = createOriginCheck(access);
+  const refusesProxies = !options.isInsecure && hook === null && credentials.current.tokens === null;
   const requestLog = new RequestLog(log);
 
   const app = createApp(limits, access.credentials);
@@ -115,6 +119,7 @@ export async function openHttp(options: HttpOptions): Promise<HttpServer> {
   const toHttpError = createErrorConverter(requestLog, auditLog);
   app.addHook('onRequest', (request, reply, done) => {
     reply.headers(HEADERS);
+    if (refusesProxies) checkProxy(request);
     if (checkOrigin(request, reply)) return;
     admit(request, reply);
     // Fastify would read the body before it calls a handler for unknown paths.

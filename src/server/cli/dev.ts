@@ -49,7 +49,7 @@ const DEV = command(
     'accept requests for this host name; needs a hook; may be repeated',
     repeated,
   )
-  .option('--insecure', 'allow a non-loopback address and --allow-host without a hook')
+  .option('--insecure', 'allow a non-loopback address, proxies and --allow-host without a hook')
   .option(
     '--inspect',
     `listen for a debugger at ${formatHostAndPort(INSPECTOR)}; deadlines are paused at breakpoints`,
@@ -286,9 +286,11 @@ async function forward(reloader: Reloader, asked: IncomingMessage, response: Ser
       'the node has exited; see its terminal for the reason',
     );
   const { method, url: path } = asked;
+  // The node must see that the request has come in HTTP/1.0, because that shows a proxy in front of this one.
+  const via = asked.httpVersion === '1.0' && { via: '1.0 actorum-dev' };
   const passed = request(
     target,
-    { method, path, headers: { ...asked.headers, connection: 'close' } },
+    { method, path, headers: { ...via, ...asked.headers, connection: 'close' } },
     (got) => {
       const { connection: _, ...headers } = got.headers;
       // The console shows it.

@@ -118,7 +118,7 @@ const SERVE = command(
     "accept requests for this host name, such as a proxy's; needs tokens or a hook; may be repeated",
     repeated,
   )
-  .option('--insecure', 'allow non-loopback addresses and --allow-host without TLS or tokens')
+  .option('--insecure', 'allow non-loopback addresses, proxies and --allow-host without TLS or tokens')
   .option(
     '--rate-limit <n>',
     'maximum requests per second from one IP address; excess requests get 429 (default: no limit)',

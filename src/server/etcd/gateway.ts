@@ -7,6 +7,7 @@ import type { ByteBudget } from '../http/byte-budget.ts';
 import type { IdleConnections } from '../http/idle-connections.ts';
 import type { Limits } from '../http/limits.ts';
 import { OpenResponses, READ_BYTES } from '../http/open-responses.ts';
+import { describeProxy } from '../http/proxies.ts';
 import { Turns } from '../http/turns.ts';
 import type { Caller, Calls } from './calls.ts';
 import { etcdError, RpcError, UNSERVED, unimplemented } from './errors.ts';
@@ -32,7 +33,13 @@ const HTTP_STATUS: { readonly [code: number]: number } = {
   [status.UNAVAILABLE]: 503,
 };
 
-type Bounds = { readonly limits: Limits; readonly budget: ByteBudget; readonly idle: IdleConnections };
+type Bounds = {
+  readonly limits: Limits;
+  readonly budget: ByteBudget;
+  readonly idle: IdleConnections;
+  /** Whether the port has no credentials, and so serves only clients on this machine. */
+  readonly refusesProxies: boolean;
+};
 
 /** Creates an HTTP server that listens nowhere, and gets its connections as `connection` events. */
 export function createGateway(calls: Calls, bounds: Bounds): Server {
@@ -57,7 +64,7 @@ export function createGateway(calls: Calls, bounds: Bounds): Server {
 
 async function route(
   calls: Calls,
-  { limits, budget }: Bounds,
+  { limits, budget, refusesProxies }: Bounds,
   turns: Turns,
   request: IncomingMessage,
   response: ServerResponse,
@@ -75,6 +82,8 @@ async function route(
     const { code, text, type } = await probe(calls.member, new URLSearchParams(query));
     return send(response, code, text, type);
   }
+  const proxy = refusesProxies ? describeProxy(request, 'TLS and --etcd-client-ca (docs/etcd.md)') : null;
+  if (proxy !== null) throw new RpcError(status.PERMISSION_DENIED, proxy);
   const method = findMethod(request);
   const { rpc } = method;
   const caller: Caller = {

@@ -31,6 +31,8 @@ import { EtcdMember } from './member.ts';
 export type EtcdOptions = HostAndPort & {
   /** With TLS, each client must have a certificate that `etcdClientCa` has signed. */
   readonly credentials?: Live<NodeCredentials>;
+  /** Whether the gateway also serves the visitors of a proxy without TLS. */
+  readonly isInsecure?: boolean;
   readonly log: Logger;
   readonly auditLog?: AuditLog;
   readonly budget?: ByteBudget;
@@ -68,7 +70,7 @@ export async function openEtcd(node: ServedNode, options: EtcdOptions): Promise<
     grpc.accept(socket);
   });
   const idle = new IdleConnections(listener, budget);
-  const gateway = createGateway(calls, { limits, budget, idle });
+  const gateway = createGateway(calls, { limits, budget, idle, refusesProxies: !tls && !options.isInsecure });
   listener.maxConnections = limits.connections;
   listener.on('connection', (socket) => {
     const peer = peerOf(socket);

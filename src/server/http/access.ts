@@ -9,6 +9,7 @@ import { type ClientToken, includesRights, isToken, type Rights } from '../../co
 import { HttpError, unavailable } from '../util/http-error.ts';
 import type { Live } from '../util/live.ts';
 import type { NodeCredentials } from './credential-files.ts';
+import { describeProxy } from './proxies.ts';
 
 /** Access control for HTTP requests: tokens, host names, CORS and the rate limit. */
 
@@ -90,6 +91,13 @@ export function checkToken(
   }
   if (includesRights(rights, needed)) return;
   throw new HttpError(403, ERROR.abort, `this token allows "${rights}", and the request needs "${needed}"`);
+}
+
+/** Checks a request to a node without credentials. @throws HttpError 403 if it shows a proxy, and is no health check */
+export function checkProxy(request: FastifyRequest): void {
+  const problem = describeProxy(request.raw, '--token-file or an authorize hook (docs/access.md)');
+  if (problem !== null && !['/health', '/ready'].includes(request.routeOptions.url ?? ''))
+    throw new HttpError(403, ERROR.abort, problem);
 }
 
 /** The response headers that scripts on other origins may read. */

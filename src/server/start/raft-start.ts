@@ -207,7 +207,7 @@ async function openRaftPorts(
 }
 
 async function openEtcdPort(
-  { etcd, credentials, rateLimit, formatOption }: RaftOptions,
+  { etcd, credentials, rateLimit, isInsecure, formatOption }: RaftOptions,
   node: NetworkNode,
   log: Logger,
   shared: SharedByPorts,
@@ -218,6 +218,7 @@ async function openEtcdPort(
     ...etcd,
     ...shared,
     credentials,
+    isInsecure,
     log,
     limits: { requestsPerSecond: rateLimit },
   }).catch((error: Error) => {

@@ -52,24 +52,35 @@ export type SharedByPorts = Pick<HttpOptions, 'auditLog' | 'budget' | 'etcdMetri
  * @throws UsageError if the server cannot listen on the configured address
  */
 export function openInterface(
-  options: Pick<CommonOptions, 'http' | 'credentials' | 'rateLimit' | 'access' | 'formatOption'>,
+  options: Pick<
+    CommonOptions,
+    'http' | 'credentials' | 'rateLimit' | 'access' | 'isInsecure' | 'formatOption'
+  >,
   backend: OpenBackend,
   code: UserCode,
   log: Logger,
   shared: SharedByPorts = {},
 ): Promise<HttpServer> {
-  const { http, credentials, rateLimit, formatOption } = options;
+  const { http, credentials, rateLimit, isInsecure, formatOption } = options;
   const limits = { requestsPerSecond: rateLimit };
   const { authorize, ...access } = options.access;
   const hook = authorize === undefined ? code.hook : createHook(authorize, code.types.codec);
-  return openHttp({ backend, ...http, log, credentials, ...access, hook, limits, ...shared }).catch(
-    (error: Error) => {
-      throw new UsageError(
-        `${formatOption('http')} ${http.host}:${http.port}: ${error.message}`,
-        'choose another address',
-      );
-    },
-  );
+  return openHttp({
+    backend,
+    ...http,
+    log,
+    credentials,
+    ...access,
+    hook,
+    isInsecure,
+    limits,
+    ...shared,
+  }).catch((error: Error) => {
+    throw new UsageError(
+      `${formatOption('http')} ${http.host}:${http.port}: ${error.message}`,
+      'choose another address',
+    );
+  });
 }
 
 export function logFormatRaises(log: Logger, { raises }: ClusterFormat): void {

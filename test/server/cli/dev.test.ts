@@ -1,7 +1,9 @@
 import { once } from 'node:events';
 import { mkdirSync, mkdtempSync, renameSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import { connect as dial } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
+import { text } from 'node:stream/consumers';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { WebSocket } from 'ws';
 import { NodeProcess } from '../../end-to-end/node-process.ts';
@@ -74,6 +76,9 @@ it('reloads when an import changes, keeps actors and timers, and survives a synt
   const problem = async () =>
     decodeURIComponent((await fetch(`${url}/charts`)).headers.get('actorum-problem') ?? '');
   expect(await add()).toBe(1);
+  const socket = dial(Number(new URL(url!).port), '127.0.0.1');
+  socket.write('GET /backup HTTP/1.0\r\nHost: localhost\r\n\r\n');
+  expect(await text(socket)).toContain('come through a proxy');
 
   save('counter.ts', `${machine('./lib/step.mjs')} const = ;`);
   await expect

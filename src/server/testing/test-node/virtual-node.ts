@@ -83,7 +83,9 @@ export class VirtualNode {
       const opened = raftBackend(node)(options);
       return { ...opened, actors: { ...opened.actors, wallMs: time.nowMs } };
     };
-    const http = await openHttp({ backend, host: 'localhost', port: null, log: this.#log, hook, ...names });
+    // A test node has no real data, so it also serves the requests of a proxy.
+    const door = { host: 'localhost', port: null, isInsecure: true };
+    const http = await openHttp({ backend, ...door, log: this.#log, hook, ...names });
     this.#started = { node, http };
     await time.settle();
   }
