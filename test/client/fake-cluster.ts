@@ -217,7 +217,7 @@ export async function settled<T>(promise: PromiseLike<T>): Promise<T> {
 const delay = (ms: number) => new Promise<void>((resolve) => setTimeout(resolve, ms));
 
 /** No response, until the client gives up. */
-function silence(signal: RequestInit['signal']): Promise<never> {
+export function silence(signal: RequestInit['signal']): Promise<never> {
   return new Promise((_, reject) => signal?.addEventListener('abort', () => reject(signal.reason)));
 }
 

@@ -12,7 +12,7 @@ import { ConflictNode } from '../../src/server/stores/conflict/conflict-node.ts'
 import type { PeerTransport } from '../../src/server/transport/peer-transport.ts';
 import { HttpError } from '../../src/server/util/http-error.ts';
 import { StoreDisk } from '../support/store-disk.ts';
-import { virtualTime } from './fake-cluster.ts';
+import { silence, virtualTime } from './fake-cluster.ts';
 
 /** Like `virtualTime`, but also for the timers and the random numbers of nodes. It lasts until the end of the test. */
 export function simulateNodes(seed: number): Prng {
@@ -144,10 +144,11 @@ export class SimulatedConflictStore {
   readonly fetch = async (input: unknown, init: RequestInit = {}): Promise<Response> => {
     const { host: id, pathname, search, searchParams } = new URL(String(input));
     const { running } = this.#members.get(id)!;
-    if (this.hidden.get(id) === 'silent') return new Promise(() => {});
+    if (this.hidden.get(id) === 'silent') return silence(init.signal);
     if (running === null || this.hidden.has(id))
       throw new TypeError('fetch failed', { cause: { code: 'ECONNREFUSED' } });
     // The client asks whether the node responds, and which of its requests are open.
+    if (pathname === '/ready' && running.node.obstacle !== null) return Response.json({}, { status: 503 });
     if (!pathname.startsWith('/kv')) return Response.json({ attempts: [...this.#open] });
     const { method = 'GET', body } = init;
     const headers = Object.fromEntries(new Headers(init.headers));

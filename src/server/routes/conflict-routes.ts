@@ -35,7 +35,7 @@ import { addRegisterRoute, type Register } from './register-route.ts';
 
 const PREFIX = '/kv/';
 const JSON_TYPE = 'application/json; charset=utf-8';
-/** The longest time that a request waits for a node to meet its peers. */
+/** The longest time that a request waits for a node to meet its peers. It waits at most half of its own time. */
 const MEETING_MS = 1500;
 /** How long a write waits for its copies. With `Actorum-Timeout-Ms`, it leaves a part of that time for the response. */
 const COPIES_TIMEOUT = { defaultMs: 5000, maxMs: 60_000, share: 0.9 } as const;
@@ -86,7 +86,8 @@ export function addConflictRoutes(routes: RouteContext, node: ConflictNode): voi
       const key = isList ? prefix : parseKey(request, PREFIX);
       await routes.bindHook(request)?.({ action, key });
       const needsPeers = action !== 'kv.write' || !node.hasMetCluster;
-      if (needsPeers && isMeeting(node.readiness)) await node.waitFor((now) => !isMeeting(now), MEETING_MS);
+      if (needsPeers && isMeeting(node.readiness))
+        await node.waitFor((now) => !isMeeting(now), Math.min(MEETING_MS, getTimeLeftMs(request) / 2));
       checkMembership(node);
       const expectsMajority = action === 'kv.write' && node.reachesMajority;
       if (action === 'kv.write' && needsMajority(request) && !expectsMajority) throw cutOff(node);
