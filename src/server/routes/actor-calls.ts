@@ -127,11 +127,7 @@ async function runCall(
   if (call.idempotencyKey !== undefined && (isRewritten || isPlainKey(call.idempotencyKey)))
     Object.assign(
       op,
-      packed?.hashes ??
-        hashPayloads(encoded ?? '', input?.encoded, {
-          registeredName: actors.types.codec.temporalName,
-          namesTemporal: body === null && actors.format.current < 26,
-        }),
+      packed?.hashes ?? hashPayloads(encoded ?? '', input?.encoded, actors.types.codec.temporalName),
     );
   const read = new Permission(caller, 'read', type, call.id);
   const attempt = () => submit(caller, op, (payload?.length ?? 0) + (input?.text.length ?? 0));

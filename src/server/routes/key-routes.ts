@@ -84,7 +84,7 @@ export function addKeyRoutes(routes: RouteContext, node: ServedNode, streams: Ke
       .then(() => run(true)) ?? run(false);
   const write = (op: KeyWriteOperation, request: FastifyRequest, reply: FastifyReply) =>
     allowed(request, 'kv.write', op.key as string, (isChecked) =>
-      change(routes, node, op, request, reply, isChecked),
+      change(node, op, request, reply, isChecked),
     );
   const attach = async (op: WriteOperation, lease: string, request: FastifyRequest, reply: FastifyReply) => {
     await admitLease(node, routes.bindHook(request), lease);
@@ -193,7 +193,6 @@ async function read(
  * @param isChecked whether this client is subject to the `authorize` hook
  */
 async function change(
-  routes: RouteContext,
   node: ServedNode,
   op: KeyWriteOperation,
   request: FastifyRequest,
@@ -201,7 +200,7 @@ async function change(
   isChecked: boolean,
 ): Promise<string> {
   withConditions(op, parseCondition(request), null);
-  const { index } = await commit(routes, node, op, request, PREFIX + op.key, isChecked);
+  const { index } = await commit(node, op, request, PREFIX + op.key, isChecked);
   reply.header('actorum-index', index).type('application/json; charset=utf-8');
   if (op.type === 'write') reply.header('etag', etag(index));
   return toJson({ index });

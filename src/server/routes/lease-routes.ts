@@ -58,14 +58,7 @@ export function addLeaseRoutes(routes: RouteContext, node: ServedNode): void {
       after = (await listKeys(request, id, 'kv.write', after)).next;
   };
   const change = async (op: LeaseOperation, target: string, request: FastifyRequest, reply: FastifyReply) => {
-    const { outcome, index } = await commit(
-      routes,
-      node,
-      op,
-      request,
-      target,
-      routes.bindHook(request) !== null,
-    );
+    const { outcome, index } = await commit(node, op, request, target, routes.bindHook(request) !== null);
     if (outcome.type !== 'lease_ok') throw failure(outcome);
     reply.header('actorum-index', index);
     return op.action === 'revoke' ? { index } : { id: outcome.id, ttlMs: outcome.ttlMs, index };

@@ -15,13 +15,6 @@ import type { ActorOperation } from '../wire/operations.ts';
 
 type Hashes = Pick<ActorOperation, 'payloadHash' | 'formerPayloadHash' | 'formerPayloadHashes'>;
 
-type HashOptions = {
-  /** The name under which `meta.classes` has `Temporal`. */
-  readonly registeredName: string | undefined;
-  /** Asks for the hash that format 25 has for a call in its own process, because a retry may reach such a node. */
-  readonly namesTemporal: boolean;
-};
-
 /** An encoded value, and what its hash covers: its fields in a fixed order. */
 type Spelled = { readonly text: string; readonly sorted: string };
 
@@ -29,11 +22,13 @@ const TEMPORAL_VALUE = /\t\["~T","(\w+)",0,\t([^\t]*)\t\]\t/g;
 /** The marks that only escape strings and field names which begin like a tag. */
 const ESCAPES = /\t(?:~~|"~":1,)\t/g;
 
-/** Hashes a call's payload, and the input of a `send`, as the caller gave them: a schema may add varying defaults. */
-export function hashPayloads(payload: string, input: string | undefined, options: HashOptions): Hashes {
+/**
+ * Hashes a call's payload, and the input of a `send`, as the caller gave them: a schema may add varying defaults.
+ * @param ownName the name under which `meta.classes` has `Temporal`
+ */
+export function hashPayloads(payload: string, input: string | undefined, ownName = NATIVE): Hashes {
   const given = input === undefined ? [payload] : [payload, input];
   const hasTag = (tag: string) => given.some((text) => text.startsWith(TAGGED_PREFIX) && text.includes(tag));
-  const ownName = options.registeredName ?? NATIVE;
   const names = hasTag('\t["~T",') ? [...new Set([ownName, ...TEMPORAL_NAMES])] : [];
   const variants = [given];
   if (hasTag('%5E')) variants.push(given.map((text) => unescapeUrls(text, [])));
@@ -46,7 +41,7 @@ export function hashPayloads(payload: string, input: string | undefined, options
     return [texts.map(withoutTemporal).map(sortFields), ...named];
   });
   const hashes = spellings.map(hashParts);
-  const payloadHash = hashes[options.namesTemporal && names.length > 0 ? 1 : 0]!;
+  const payloadHash = hashes[0]!;
   // Up to format 23 the hash of a tagged value was that of its text, and up to format 21 also that of an array.
   const hasTextHash = input === undefined && (payload.startsWith(TAGGED_PREFIX) || payload.startsWith('['));
   const textHashes = hasTextHash ? spellings.map(([part]) => hash(0, part!.text)) : [];

@@ -5,7 +5,6 @@ import type { Sliced } from '../../core/util/sliced.ts';
 import type { StoreResponse } from '../actors/actor-service.ts';
 import { findClient, parseDeadline } from '../http/deadlines.ts';
 import { parseIdempotencyHeaders, scopeNumberedKey } from '../http/headers.ts';
-import type { RouteContext } from '../http/route-context.ts';
 import { ENVELOPE_BYTES, failure, withConditions } from '../http/route-helpers.ts';
 import { describeStall } from '../stores/raft/advice.ts';
 import type { NodeStatus, ServedNode } from '../stores/raft/served-node.ts';
@@ -27,7 +26,6 @@ export const CATCH_UP_MS = 5_000;
  * @throws HttpError if the operation is refused, or its outcome is unknown
  */
 export async function commit(
-  { actors: { format } }: RouteContext,
   node: ServedNode,
   op: ClientOperation,
   request: FastifyRequest,
@@ -36,11 +34,7 @@ export async function commit(
 ): Promise<StoreResponse & { readonly index: number }> {
   const given = parseIdempotencyHeaders(request);
   const scoped = given && scopeToTarget(isChecked ? scopeNumberedKey(target, given) : given, target);
-  // A node of format 25 would ignore the retention, and its state would then differ.
-  const key =
-    scoped && isPlainKey(scoped) && format.current >= 26
-      ? { ...scoped, retentionMs: RETENTION_MS.plain }
-      : scoped;
+  const key = scoped && isPlainKey(scoped) ? { ...scoped, retentionMs: RETENTION_MS.plain } : scoped;
   const length = typeof request.body === 'string' ? request.body.length : 0;
   const bytes = op.type === 'txn' ? weigh(op, key) : length;
   const timeoutMs = parseDeadline(request) - monotonicMs();

@@ -82,7 +82,7 @@ async function run(
     await awaitReadable(node, parseIndex(request.headers['actorum-index'], 'Actorum-Index'));
     return readInSlices(node, query(node, transaction));
   }
-  const committed = commit(routes, node, transaction, request, `/txn/${scope ?? ''}`, scope !== null).then(
+  const committed = commit(node, transaction, request, `/txn/${scope ?? ''}`, scope !== null).then(
     ({ outcome, index }) => {
       if (outcome.type !== 'txn_ok') throw failure(outcome);
       return { result: fromJson(outcome.result) as TransactionResult, index };
