@@ -65,9 +65,8 @@ const BULK_PAGE = 200;
 /**
  * The actors that match a filter, sorted by the UTF-8 bytes of their ids. Created by `cluster.actors`.
  *
- * Bulk operations are not atomic: each actor takes its own step. If one without a `limit` fails, call it again.
- * With a `limit`, another call selects further actors. The client therefore does not retry after an unknown outcome,
- * and you should `count()` before you do.
+ * Bulk operations are not atomic: each actor takes its own step. The client's retries change no further actors. If
+ * a call fails, the `changed` of its error says how far it has come. A new call selects again.
  */
 export class ActorList<M extends AnyStateMachine = AnyStateMachine> extends List<ListedActor<M>> {
   readonly #connection: ClientConnection;
@@ -178,8 +177,6 @@ export class ActorList<M extends AnyStateMachine = AnyStateMachine> extends List
     const { key, path } = this.#target;
     const content = bodyOf({ ...checked.state, action }, 'state');
     const { limit = Number.POSITIVE_INFINITY } = this.#options;
-    // A repeated request selects again, so it would change other actors in place of those that have left the filter.
-    const scheduling = { lane: 'slow writes', isUnrepeatable: Number.isFinite(limit) } as const;
     const refused: BulkResult['refused'][number][] = [];
     let changed = 0;
     let current = 0;
@@ -193,10 +190,13 @@ export class ActorList<M extends AnyStateMachine = AnyStateMachine> extends List
         key,
         method: 'POST',
         path: path + query,
+        // A node of format 26 would select further actors. It refuses this parameter.
+        repeatedPath: Number.isFinite(limit) ? `${path}${query}&repeated=true` : undefined,
+        changed,
         isAlone: true,
         ...content,
       } as const;
-      const reply = await perform(this.#connection, request, { signal, deadlineMs }, scheduling);
+      const reply = await perform(this.#connection, request, { signal, deadlineMs }, { lane: 'slow writes' });
       const page = reply.body as unknown as BulkResult & { readonly next: string | null };
       changed += page.changed;
       current += page.current ?? 0;

@@ -77,6 +77,8 @@ export class Lifetime {
       if (this.isOver) return resolve(undefined);
       const startedAtMs = nowMs();
       let [onResult, silenceMs] = [resolve, ms];
+      // The caller's `fetch` may abort the operation before `start` has returned.
+      let exchange: Exchange | undefined;
       const done = (result: T | undefined) => {
         stopTimer();
         if (this.#giveUp === giveUp) this.#giveUp = null;
@@ -114,7 +116,7 @@ export class Lifetime {
       };
       let stopTimer = setTimer(ms);
       this.#giveUp = giveUp;
-      const exchange = start?.(done);
+      exchange = start?.(done);
     });
   }
 

@@ -42,8 +42,6 @@ export type Scheduling = {
   readonly series?: Placement['series'];
   /** That of an operation with several requests, which also closes it. */
   readonly lifetime?: Lifetime;
-  /** Whether a repetition could change more than the first attempt, in spite of its `Idempotency-Key`. */
-  readonly isUnrepeatable?: boolean;
 };
 
 /**
@@ -101,12 +99,9 @@ export async function perform(
       }
       state = { ...state, attempts: state.attempts + 1 };
       const mayShare = batch && !request.isAlone && !repeatsAlone(state.last?.failure, batches.isCrowded);
-      const isUnrepeatable = scheduling.isUnrepeatable || (isWrite && named === undefined && !hasOwnKey);
+      const isUnrepeatable = isWrite && named === undefined && !hasOwnKey;
       const { leftMs } = lifetime;
-      const attempt = session.addToken(
-        addLimits(request, leftMs, state.expiresAtMs, route.maySettle),
-        leftMs,
-      );
+      const attempt = session.addToken(addLimits(request, leftMs, state, route.maySettle), leftMs);
       const silenceMs = isUnrepeatable ? deadlineMs : route.limitTimeout(state.timeoutMs, leftMs);
       const response = await lifetime.wait<Exchanged>(silenceMs, (done) =>
         batches.exchange(node, attempt, mayShare, done),
@@ -236,17 +231,18 @@ async function backOff(
 
 /**
  * Tells the node how long the caller of a write still waits and whether it needs a majority, and the connection until
- * when it may send the write.
+ * when it may send the write. It also marks a repetition, if the write asks for that.
  */
 function addLimits(
   request: ClusterRequest,
   leftMs: number,
-  expiresAtMs: number,
+  { expiresAtMs, mayBeApplied }: CallState,
   maySettle: boolean,
 ): ClusterRequest {
   if (request.method === 'GET') return request;
   const headers = { ...request.headers, 'actorum-timeout-ms': String(leftMs) };
-  return { ...request, expiresAtMs, maySettle, headers };
+  const path = (mayBeApplied && request.repeatedPath) || request.path;
+  return { ...request, path, expiresAtMs, maySettle, headers };
 }
 
 function addKey(request: ClusterRequest, key: string): ClusterRequest {

@@ -1,7 +1,7 @@
 import { isRequestType } from '../../machines/server/actor-requests.ts';
 
-/** Why an actor refused an event. */
-export type Refusal = Partial<Pick<RequestFailed, 'value' | 'accepts' | 'issues'>>;
+/** Why an actor refused an event, or how far a page of a bulk change has come. */
+export type Refusal = Partial<Pick<RequestFailed, 'value' | 'accepts' | 'issues' | 'changed'>>;
 
 /** A schema validation error in an event or input, with its path. */
 export type Issue = { readonly path: readonly (string | number)[]; readonly message: string };
@@ -10,7 +10,12 @@ export type Issue = { readonly path: readonly (string | number)[]; readonly mess
 export type FailureDetails = Pick<
   RequestFailed,
   'type' | 'key' | 'applied' | 'status' | 'node' | 'attempts'
-> & { readonly refusal?: Refusal | undefined; readonly isTransient?: boolean };
+> & {
+  readonly refusal?: Refusal | undefined;
+  readonly isTransient?: boolean;
+  /** The actors that a bulk change has changed before its last request, which alone `applied` describes. */
+  readonly changed?: number;
+};
 
 /** The error thrown by a failed operation. Check `applied` to see whether it may still have taken effect. */
 export class RequestFailed extends Error {
@@ -21,7 +26,7 @@ export class RequestFailed extends Error {
   readonly key: string;
   /**
    * `false`: the operation was not applied, and never will be. This is always the case for reads. `'unknown'`: it may
-   * have been applied, or may be applied later.
+   * have been applied, or may be applied later. So it is for a bulk change that has changed any actor.
    */
   readonly applied: false | 'unknown';
   /** The HTTP status of the last response, such as 412 if the key has changed; undefined if there was no response. */
@@ -38,6 +43,8 @@ export class RequestFailed extends Error {
   readonly accepts: readonly string[] | undefined;
   /** The validation errors, if an event or input did not match its schema (status 400). */
   readonly issues: readonly Issue[] | undefined;
+  /** From a bulk change: the number of actors that it has changed for certain, over all its pages. */
+  readonly changed: number | undefined;
 
   /** @param reason why the last attempt failed */
   constructor(details: FailureDetails, reason: string, options?: { readonly cause?: unknown }) {
@@ -48,11 +55,14 @@ export class RequestFailed extends Error {
     const isWrite =
       ['put', 'update', 'merge', 'delete', 'deletePrefix', 'transaction', 'revoke'].includes(type) ||
       isRequestType(type);
-    const meaning = applied === false ? 'It was not applied.' : 'It may have been applied, or may still be.';
+    const changed =
+      details.changed === undefined ? undefined : details.changed + (details.refusal?.changed ?? 0);
+    const meaning = describeOutcome(applied, changed);
     super(`${operation} failed${where} after ${tries}: ${reason}.${isWrite ? ` ${meaning}` : ''}`, options);
     this.type = type;
     this.key = key;
-    this.applied = applied;
+    this.applied = changed ? 'unknown' : applied;
+    this.changed = changed;
     this.status = details.status;
     this.isTransient = details.isTransient ?? false;
     this.node = node;
@@ -61,6 +71,13 @@ export class RequestFailed extends Error {
     this.accepts = details.refusal?.accepts;
     this.issues = details.refusal?.issues;
   }
+}
+
+function describeOutcome(applied: false | 'unknown', changed = 0): string {
+  if (changed === 0)
+    return applied === false ? 'It was not applied.' : 'It may have been applied, or may still be.';
+  const actors = changed === 1 ? '1 actor' : `${changed} actors`;
+  return `It has changed ${actors}, and ${applied === false ? 'no others' : 'may have changed more'}.`;
 }
 
 const SHOWN_LENGTH = 60;

@@ -20,6 +20,10 @@ export type ClusterRequest = {
    * attempt. The deadline cannot ensure this: its timer stops while the computer sleeps.
    */
   readonly expiresAtMs?: number;
+  /** Replaces `path` once an attempt may have been applied. */
+  readonly repeatedPath?: string | undefined;
+  /** In a bulk change: the number of actors that its earlier requests have changed. */
+  readonly changed?: number;
   /** A node of the conflict store may accept this write even if it reaches no majority. */
   readonly maySettle?: boolean;
 };

@@ -173,6 +173,7 @@ export function refusal(request: ClusterRequest, response: RawResponse): FailedA
     ...(fields.partial === true ? { isPartial: true } : {}),
     ...(typeof newToken === 'string' ? { newToken: parseToken(newToken) ?? 0 } : {}),
     ...(Array.isArray(accepts) ? { refusal: { value, accepts: accepts as string[] } } : {}),
+    ...(typeof fields.changed === 'number' ? { refusal: { changed: fields.changed } } : {}),
     ...(Array.isArray(issues) ? { refusal: { issues: issues as never } } : {}),
   };
 }

@@ -91,6 +91,7 @@ export const PARAMETERS = {
   count: ['Counts the actors instead of listing them', FLAG],
   stored: ['Adds the internal record of each actor', FLAG],
   all: ['Required if no filter is given', FLAG],
+  repeated: ['Marks a repetition. A cluster that might select further actors for it refuses it', FLAG],
   local: ['Returns the local view of this node', FLAG],
   progress: ['Includes the replication progress of each member', FLAG],
 } as const;
@@ -108,7 +109,7 @@ export const QUERIES = {
   history: ['limit', 'after'],
   outbox: ['limit', 'after'],
   list: [...FILTER_NAMES, 'where.NAME', 'limit', 'after', 'count', 'stored'],
-  bulk: [...FILTER_NAMES, 'where.NAME', 'all', 'limit', 'after'],
+  bulk: [...FILTER_NAMES, 'where.NAME', 'all', 'limit', 'after', 'repeated'],
 } as const satisfies { readonly [route: string]: readonly Parameter[] };
 
 export const HEADERS = {

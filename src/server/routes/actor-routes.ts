@@ -32,7 +32,7 @@ import { LIMITS } from '../http/limits.ts';
 import { addClientResource, addResource, type Handlers, type RouteContext } from '../http/route-context.ts';
 import { formatPage, parseCondition, parsePage, withConditions } from '../http/route-helpers.ts';
 import { QUERIES } from '../http/route-schemas.ts';
-import { HttpError, malformed } from '../util/http-error.ts';
+import { HttpError, malformed, requireFormat } from '../util/http-error.ts';
 import { encodeRow } from '../wire/actor-encoding.ts';
 import {
   type ActorCall,
@@ -54,6 +54,7 @@ import {
   type Selection,
 } from './actor-lists.ts';
 import { waitFor, watchMany, watchOne } from './actor-watches.ts';
+import { keepSelection } from './bulk-selection.ts';
 
 /** The routes under `/actors`, which read, change, list and watch actors. */
 
@@ -327,15 +328,16 @@ async function select(
   action: 'list' | 'count',
   { filter, timeTests }: Pick<Selection, 'filter' | 'timeTests'>,
   request: FastifyRequest,
-): Promise<Selection> {
+): Promise<Selection & { readonly user: string | undefined }> {
   const type = await requireType(caller, readType(request));
   const where = parseWhere(request.query as never);
   const texts = Object.fromEntries(where.map(({ name, text }) => [name, text]));
-  await caller.ask?.({ action, type: type.name, where: texts });
+  const grant = await caller.ask?.({ action, type: type.name, where: texts });
   checkWhere(caller, type, where);
   checkEscapes(type, filter.state);
   return {
     caller,
+    user: grant?.user,
     type: type.name,
     filter: where.length === 0 ? filter : { ...filter, where },
     timeTests,
@@ -374,7 +376,7 @@ async function list(
 
 /**
  * Applies one action, such as retry, pause or delete, to a page of the actors that match a filter. This is not atomic:
- * each actor is committed separately.
+ * each actor is committed separately. A repetition with the same idempotency key gets the same actors.
  */
 async function repairAll(caller: Caller, request: FastifyRequest): Promise<object> {
   const actor = readType(request);
@@ -396,6 +398,9 @@ async function repairAll(caller: Caller, request: FastifyRequest): Promise<objec
     );
   buildRepair(type, { actor, id: '' }, fields);
   if (type === 'replace') checkState(fields);
+  // A node of format 26 may have served the first attempt without storing its selection.
+  if (parseFlag(query.repeated, 'repeated'))
+    requireFormat(caller.actors.format, 27, 'a repeated bulk change');
   // Ignore the `Idempotency-Floor` header, because it makes the store track idempotency keys per client instead of per
   // actor. All calls below share one key, so every call after the first would be mistaken for a retry.
   const key = request.headers['idempotency-key'];
@@ -403,43 +408,41 @@ async function repairAll(caller: Caller, request: FastifyRequest): Promise<objec
   const found = await listActors(selection, { after, limit, withRows: type === 'migrate' });
   const needsStep = ({ actor: { id }, row }: FoundActor) =>
     type !== 'migrate' || row === null || !isCurrent(caller.actors.types, nameOf(actor, id), row);
-  const page = found.items.filter(needsStep).map((item) => item.actor);
+  const wanted = found.items.filter(needsStep);
+  const scope = { type: actor, isChecked: caller.ask !== null, user: selection.user };
+  const page = await keepSelection(caller.actors, request, scope, {
+    actors: wanted.map(({ actor: { id, index } }) => [id, index]),
+    current: found.items.length - wanted.length,
+    next: found.hasMore ? buildCursor(found.items.at(-1)?.position ?? '') : null,
+    index: found.index,
+  });
   // Delete and replace cannot be undone, so they skip an actor that has changed since it was listed.
   const isConditional = isFiltered && (type === 'remove' || type === 'replace');
   const results = await callAll(
     { ...caller, openCursors: null, isRich: false, headers: null, deadlineMs: undefined },
-    page.map(({ id, index }) =>
+    page.actors.map(([id, index]) =>
       buildRepair(type, { actor, id, ...(isConditional && { ifIndex: index }), ...repetition }, fields),
     ),
   );
+  const indexes = results.flatMap((result) => (result.status === 'fulfilled' ? [result.value.index] : []));
+  const changed = indexes.length;
   const refused = results.flatMap((result, position) => {
     if (result.status === 'fulfilled') return [];
     if (!(result.reason instanceof HttpError)) throw result.reason;
     const { status, message } = result.reason;
-    const id = page[position]?.id;
+    const [id] = page.actors[position]!;
     if (status === 412) return { id, text: `${actor} ${id} changed after it was selected; select it again` };
     if (status < 429) return { id, text: message };
-    throw new HttpError(
-      504,
-      ERROR.timeout,
-      `some of the actors may have changed, and others not: ${message}`,
-    );
+    const text = `at least ${changed} of the ${results.length} actors on this page have changed, but not all have responded: ${message}`;
+    throw new HttpError(504, ERROR.timeout, text, {}, { changed });
   });
-  const next = found.hasMore ? buildCursor(found.items.at(-1)?.position ?? '') : null;
-  const indexes = results.map((result) => (result.status === 'fulfilled' ? result.value.index : 0));
-  const current = type === 'migrate' ? { current: found.items.length - page.length } : {};
-  return {
-    changed: page.length - refused.length,
-    ...current,
-    refused,
-    next,
-    index: Math.max(found.index, ...indexes),
-  };
+  const current = type === 'migrate' ? { current: page.current } : {};
+  return { changed, ...current, refused, next: page.next, index: Math.max(page.index, ...indexes) };
 }
 
 /**
- * Runs calls concurrently. Those that a busy owner has not applied are repeated for as long as others succeed. If the
- * client had to repeat the request instead, it would select other actors in place of the changed ones.
+ * Runs calls concurrently. Those that a busy owner has not applied are repeated for as long as others succeed, because
+ * a request without an idempotency key cannot be repeated safely.
  */
 async function callAll(
   caller: Caller,

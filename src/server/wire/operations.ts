@@ -117,6 +117,8 @@ export type ActorOperation = Idempotent &
     readonly formerPayloadHash?: number;
     /** Further ones. An owner of format 25 reads only the first. */
     readonly formerPayloadHashes?: readonly number[];
+    /** The JSON of the actors that a bulk change has selected. A retry of this request gets it as a `txn_ok`. */
+    readonly selection?: string;
   } & ActorRequest;
 
 /** Reads the state of an actor. */
@@ -209,7 +211,7 @@ export type AttemptKind = 'begun' | 'suspended' | 'harmless';
 export type Outcome =
   | RegisterOutcome
   | AdminOutcome
-  /** `result` is the JSON of a `TransactionResult`. */
+  /** `result` is the JSON of a `TransactionResult`, or the `selection` of a bulk change. */
   | { readonly type: 'txn_ok'; readonly result: string }
   /** `ttlMs` is 0 if the lease has ended. `revision` is that of the latest change to a key. */
   | { readonly type: 'lease_ok'; readonly id: string; readonly ttlMs: number; readonly revision: number }

@@ -95,7 +95,7 @@ function isLeaderCommand(op: Fields): boolean {
 function isCall(op: Fields): boolean {
   if (!isActor(op) || !hasValidConditions(op) || !isRequestType(op.type)) return false;
   if (op.input !== undefined && !isText(op.input)) return false;
-  if (!isText(op.caller ?? '')) return false;
+  if (!isText(op.caller ?? '') || !isText(op.selection ?? '')) return false;
   const { payload } = REQUESTS[op.type];
   if (payload === undefined) return true;
   return op[payload.field] === undefined ? !payload.isRequired : isText(op[payload.field]);

@@ -2,7 +2,7 @@
 // and the client repeated the request. The repetition selected the changed actors with their new indexes, which were part
 // of the request's hash. So it reported them as refused, for reusing the idempotency key. If they no longer matched the
 // filter, it selected others in their place, beyond the `limit`.
-import { describe, expect, it, onTestFinished, vi } from 'vitest';
+import { expect, it, onTestFinished, vi } from 'vitest';
 import { setup } from 'xstate';
 import { connect } from '../../../src/client/index.ts';
 import { freePorts } from '../../support/ports.ts';
@@ -56,46 +56,6 @@ it('changes exactly the selected actors if the owner stalls in the middle of a p
   const selected = client.actors('job', { state: 'open', limit: 8 });
   expect(await selected.replace({ value: 'waiting' })).toEqual({ changed: 8, refused: [] });
   expect((await client.actors('job', { state: 'waiting' }).count()).count).toBe(8);
-});
-
-/** A client whose first bulk change is applied, but gets this in place of its response. */
-function connectLosingOnce(urls: readonly string[], lose: () => Response) {
-  let isLost = false;
-  const client = connect(urls, {
-    deadlineMs: 100_000,
-    async fetch(url, init) {
-      const response = await fetch(url, init);
-      if (isLost || init?.method !== 'POST') return response;
-      isLost = true;
-      return lose();
-    },
-  });
-  onTestFinished(() => client.close());
-  return client;
-}
-
-describe.each<[string, () => Response]>([
-  ['a 504', () => new Response('timeout', { status: 504 })],
-  [
-    'a broken connection',
-    () => {
-      throw new TypeError('fetch failed');
-    },
-  ],
-])('after %s', (_, lose) => {
-  it('the client deletes no more actors than its limit', async () => {
-    const { client, urls } = await startJobs();
-    const selected = connectLosingOnce(urls, lose).actors('job', { state: 'open', limit: 5 });
-    const outcome = await selected.delete().catch((error) => error);
-    expect((await client.actors('job').count()).count).toBe(7);
-    expect(outcome).toMatchObject({ applied: 'unknown' });
-  });
-
-  it('the client repeats a change without a limit', async () => {
-    const { client, urls } = await startJobs();
-    await connectLosingOnce(urls, lose).actors('job', { state: 'open' }).delete();
-    expect((await client.actors('job').count()).count).toBe(0);
-  });
 });
 
 it('the client takes a change with a limit to another node if the first is down', async () => {

@@ -35,8 +35,8 @@ export type ActiveRequest = {
   /** Null if no client waits. A request is rejected if its step cannot start early enough. */
   readonly deadline: Deadline | null;
   readonly reply: ReplyCallback;
-  /** The outcome to store, if the owner itself has made the request. */
-  readonly outcome?: Outcome;
+  /** The outcome to store, if the request exists only for its record. */
+  readonly outcome?: Outcome | undefined;
   /** For an external event: the in-flight events with its key, including itself. They run in order. */
   readonly copies?: Set<ActiveRequest>;
   /** The result of the original request, if this one is a retry. Filled in when the actor is loaded. */
@@ -105,6 +105,7 @@ export class Deduplicator {
         .map((former) => hashRequest(op, name, former)),
       ifIndex,
       deadline,
+      outcome: op.selection === undefined ? undefined : { type: 'txn_ok', result: op.selection },
       storedResult: null,
       reply: (outcome, index) => {
         reply(outcome, index);

@@ -24,6 +24,7 @@ const FILES = [
     'server/http/tenants',
   ),
   'client/ref',
+  'server/regressions/repeated-bulk-change-selects-again',
   'server/regressions/restore-bills-under-new-keys',
   'server/regressions/deleted-actor-stays-in-its-keys',
   'server/regressions/each-turn-writes-the-whole-conversation',
