@@ -36,7 +36,7 @@ export class Route {
   /** The nodes that have lacked the token, and a majority, in this round, once for each attempt. */
   #behind: ClusterNode[] = [];
   #cutOff: ClusterNode[] = [];
-  /** The nodes that have been silent in this call, or have failed in its last round with a token. */
+  /** The nodes that have failed in the last round with a token. */
   readonly #unreachable: ClusterNode[] = [];
   #pausedUntilMs: Map<ClusterNode, number> | null = null;
 
@@ -127,14 +127,11 @@ export class Route {
       this.#pausedUntilMs ??= new Map();
       this.#pausedUntilMs.set(node, nowMs + jitter * (failure.pauseMs ?? PARTIAL_PAUSE_MS));
     }
-    const { isNarrowed } = this.#session;
     if (failure.isBehind) this.#behind.push(node);
     else if (failure.isCutOff) this.#cutOff.push(node);
-    else {
-      if (failure.isSilence || (isNarrowed && !failure.isOverloaded && !failure.isTooLarge))
-        this.#unreachable.push(node);
-      if (!isNarrowed) return 0;
-    }
+    else if (this.#session.isNarrowed && !failure.isOverloaded && !failure.isTooLarge)
+      this.#unreachable.push(node);
+    else return 0;
     const isOver = this.#hasAskedEnough(leftMs) && this.#findUntried(nowMs) === undefined;
     return isOver ? this.#endRound(nowMs, leftMs) : 0;
   }

@@ -35,8 +35,11 @@ import { addRegisterRoute, type Register } from './register-route.ts';
 
 const PREFIX = '/kv/';
 const JSON_TYPE = 'application/json; charset=utf-8';
-/** The longest time that a request waits for a node to meet its peers. It waits at most half of its own time. */
-const MEETING_MS = 1500;
+/**
+ * The longest time that a request waits for a node to meet its peers. A node that has restarted with its data responds
+ * before the client takes it for silent, because it may have the only copy of that client's writes.
+ */
+const MEETING_MS = { empty: 1500, restarted: 500 } as const;
 /** How long a write waits for its copies. With `Actorum-Timeout-Ms`, it leaves a part of that time for the response. */
 const COPIES_TIMEOUT = { defaultMs: 5000, maxMs: 60_000, share: 0.9 } as const;
 /** How long a write without `copies` waits for a majority. Its 202 must arrive well before the client's deadline. */
@@ -86,8 +89,7 @@ export function addConflictRoutes(routes: RouteContext, node: ConflictNode): voi
       const key = isList ? prefix : parseKey(request, PREFIX);
       await routes.bindHook(request)?.({ action, key });
       const needsPeers = action !== 'kv.write' || !node.hasMetCluster;
-      if (needsPeers && isMeeting(node.readiness))
-        await node.waitFor((now) => !isMeeting(now), Math.min(MEETING_MS, getTimeLeftMs(request) / 2));
+      if (needsPeers && isMeeting(node.readiness)) await awaitMeeting(node, request);
       checkMembership(node);
       const expectsMajority = action === 'kv.write' && node.reachesMajority;
       if (action === 'kv.write' && needsMajority(request) && !expectsMajority) throw cutOff(node);
@@ -126,6 +128,11 @@ export function cutOff({ id, majority }: ConflictNode): HttpError {
 /** Whether the node has just started, and does not know yet if its peers have keys. */
 function isMeeting(readiness: Readiness): boolean {
   return readiness.state === 'syncing' && readiness.total === 0;
+}
+
+async function awaitMeeting(node: ConflictNode, request: FastifyRequest): Promise<void> {
+  const maxMs = node.hasMetCluster ? MEETING_MS.restarted : MEETING_MS.empty;
+  await node.waitFor((now) => !isMeeting(now), Math.min(maxMs, getTimeLeftMs(request) / 2));
 }
 
 /** Throws an `HttpError` 503 if the node knows that it is outside its cluster, or if its disk hangs. */
