@@ -1,6 +1,7 @@
 import { readFileSync } from 'node:fs';
 import { MODES } from '../../../machines/conflict-store/operations.ts';
 import { fromJson } from '../../../machines/parse-json.ts';
+import { tuneCompilers } from '../../core/platform/compilers.ts';
 import { tuneHeap } from '../../core/platform/heap.ts';
 import { onLauncherExit } from '../../core/platform/launcher.ts';
 import { createLogger, LOG_FORMATS, LOG_LEVELS, type Logger } from '../../core/platform/log.ts';
@@ -292,6 +293,7 @@ export async function serveCommand(args: readonly string[], supervisor?: Supervi
   // V8 rejects cached code after a change of its flags, so this comes after the loading.
   if (options.actors.length > 0) tuneHeap('actors');
   else tuneHeap(options.kind === 'raft' && options.etcd !== null ? 'grpc' : 'keys');
+  tuneCompilers();
   const serving = await serve(options, userCode, log);
   if (serving === null) return 1;
   if (supervisor === undefined) void printWelcome(options, serving, userCode);
