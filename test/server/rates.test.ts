@@ -48,7 +48,7 @@ it('starts the oldest invocations as soon as a sliding window allows, and says w
   await create('a', 2, 3, 4, 5);
   const [waiting] = (await node.get('job', 'a3'))!.invocations;
   expect(waiting).toMatchObject({ waitsFor: 'rate', rate, limit: null, attempts: 0 });
-  expect(describeWait(waiting!, String)).toMatch(/^waiting for its rate \(2 in 1(\.0+)? s\)$/);
+  expect(describeWait(waiting!, String)).toBe('waiting for its rate (2 in 1 second)');
   await node.advance(5000);
   expect(shown()).toBe('a1@0 a2@600 a3@1000 a4@1600 a5@2000');
 });

@@ -1,5 +1,18 @@
 import type { OpenInvocation } from '../../client/snapshots.ts';
-import { formatMs, formatNumber } from '../../core/util/format.ts';
+import { counted, formatNumber } from '../../core/util/format.ts';
+
+const UNITS = [
+  ['day', 86_400_000],
+  ['hour', 3_600_000],
+  ['minute', 60_000],
+  ['second', 1000],
+] as const;
+
+/** A period in the largest unit that needs no rounding, such as `1 day` or `90 minutes`. */
+function formatPeriod(ms: number): string {
+  const [unit, size] = UNITS.find(([, one]) => ms % one === 0) ?? ['millisecond', 1];
+  return counted(ms / size, unit);
+}
 
 /**
  * Says what an invocation is doing, for the command line and the console.
@@ -13,7 +26,7 @@ export function describeWait(
   if (waitsFor === 'restart') return 'waiting for its restart';
   if (rate !== undefined) {
     const orSlot = limit ? ` or a slot (concurrency ${formatNumber(limit.value)})` : '';
-    return `waiting for its rate (${formatNumber(rate.starts)} in ${formatMs(rate.periodMs)})${orSlot}`;
+    return `waiting for its rate (${formatNumber(rate.starts)} in ${formatPeriod(rate.periodMs)})${orSlot}`;
   }
   if (waitsFor !== 'slot') return waitsFor ?? 'running';
   if (!limit) return 'waiting for a slot';

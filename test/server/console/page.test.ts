@@ -570,6 +570,26 @@ describe.skipIf(executable === null)('the console', () => {
     await page.goto('about:blank');
   });
 
+  it('names the limit that holds an invocation, if its source has a rate and a concurrency', async () => {
+    const ends: (() => void)[] = [];
+    const load = fromPromise(() => new Promise<void>((resolve) => ends.push(resolve)));
+    const job = setup({ actors: { load } }).createMachine({
+      meta: { sources: { load: { concurrency: 1, rate: { starts: 2, periodMs: 86_400_000 } } } },
+      invoke: { src: 'load' },
+    });
+    const { ask, urls } = await ownNodes({ job });
+    for (const id of ['a', 'b', 'c']) await ask('PUT', `/actors/job/${id}`, {});
+    await page.goto(`${urls[0]}/ui/#/actors/job/c`);
+    const line = () => expect.poll(() => page.locator('.work li i').innerText(), PATIENT);
+    await line().toMatch(/, waiting for a slot \(concurrency 1\)$/);
+    for (const count of [1, 2]) {
+      await expect.poll(() => ends.length, PATIENT).toBe(count);
+      ends.at(-1)!();
+    }
+    await line().toMatch(/, waiting for its rate \(2 in 1 day\)$/);
+    await page.goto('about:blank');
+  });
+
   it.skipIf(onPostgres())('claims no lag for a follower that was down during the election', async () => {
     const { ask, stop, urls } = await ownNodes(undefined, 3);
     const leader = async () => (await ask('GET', '/status')).body.leader;

@@ -128,6 +128,14 @@ export class Invocations {
     return this.#actors.has(name);
   }
 
+  /** Whether the rate of an invocation allows no start now. Undefined unless this owner counts its starts. */
+  isRateUsedUp(name: string, key: string): boolean | undefined {
+    const open = this.#actors.get(name)?.open.get(key);
+    if (open === undefined || this.#rates === null) return undefined;
+    // An attempt that is about to be committed has passed both limits.
+    return !open.holdsStart && !this.#rates.hasRoom(open.source, open.concurrencyKey ?? null);
+  }
+
   /** Whether a promise that more than one executor has lost still has no committed result. */
   hasRepeatedPromise(): boolean {
     const isOver = ({ actor, child }: OpenInvocation) => !actor.open.has(child.key);

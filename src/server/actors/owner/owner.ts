@@ -210,6 +210,11 @@ export class Owner {
     return { sources: this.#invocations.counts, outbox: this.#outbox.counts };
   }
 
+  /** @see Invocations.isRateUsedUp */
+  isRateUsedUp(name: string, key: string): boolean | undefined {
+    return this.#invocations.isRateUsedUp(name, key);
+  }
+
   /** Logs that this process cannot load an actor's stored state. Each actor is logged only once. */
   reportUnreadable(actor: string, text: string): void {
     if (this.#loggedUnreadable.has(actor)) return;

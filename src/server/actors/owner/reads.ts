@@ -82,16 +82,22 @@ export function showActor(
   });
 }
 
+/** @param isRateUsedUp tells that for the invocation with a key, or returns undefined if this node cannot know it */
 export function buildReadOutcome(
   { types, maxPromises = MAX_PROMISES }: Pick<OwnerDependencies, 'types' | 'maxPromises'>,
   { row, accepts, fault }: Shown,
   stored: { readonly name: string; readonly row: ActorRow; readonly index: number; readonly sinceMs: number },
   nowMs: number,
+  isRateUsedUp: (key: string) => boolean | undefined,
 ): Outcome {
   const explanation = explainActor(row, stored.sinceMs, nowMs, (children, child) => {
     const limits = types.findLimits(stored.name, children, child);
     const { concurrency, rate } = limits ?? {};
-    if (concurrency !== undefined) return { limit: { option: 'concurrency', value: concurrency }, rate };
+    if (concurrency !== undefined) {
+      const limit = { option: 'concurrency', value: concurrency } as const;
+      const isRate = rate && isRateUsedUp(child.key);
+      return { limit: isRate ? null : limit, rate: isRate === false ? undefined : rate };
+    }
     return { limit: limits && !rate ? { option: 'maxPromises', value: maxPromises } : null, rate };
   });
   return {

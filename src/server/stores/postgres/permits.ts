@@ -1,5 +1,6 @@
 import { createHash } from 'node:crypto';
 import type { PermitListener, PermitRequest, Permits } from '../../actors/owner/permits.ts';
+import type { Query } from './database.ts';
 import { partitionOf } from './rows.ts';
 import type { Session } from './session.ts';
 
@@ -221,6 +222,28 @@ export class PostgresPermits implements Permits {
     }
     if (this.#hasWork) this.#syncSoon();
   }
+}
+
+/**
+ * Reads whether the rates of some invocations of an actor allow no start now, as `grant_permits` counts them.
+ * @returns the answers by the invocations' keys. One whose request is not stored yet has none
+ */
+export async function readUsedUpRates(
+  read: Query,
+  name: string,
+  keys: readonly string[],
+): Promise<ReadonlyMap<string, boolean>> {
+  const rows = await read<{ place: number; is_used_up: boolean }>(
+    `select w.place::int, not p.is_granted and p.rate <= (select sum(
+         (select coalesce(sum(s.count), 0) from $schema.starts s where s.queue = r.queue
+           and s.until_ms - greatest(0, s.period_ms - p.period_ms) > extract(epoch from clock_timestamp()) * 1000)
+         + (select count(*) from $schema.permits h where h.queue = r.queue and h.is_granted and h.holds_start))
+       from unnest($schema.related_queues(p.queue, true)) r (queue)) as is_used_up
+     from unnest($1::text[]) with ordinality w (id, place),
+       lateral (select * from $schema.permits where id = w.id and rate is not null offset 0) p`,
+    [keys.map((key) => digest(name, key))],
+  );
+  return new Map(rows.map(({ place, is_used_up }) => [keys[place - 1]!, is_used_up]));
 }
 
 /** @param describedQueues the queues whose aliases the statement already has */

@@ -35,6 +35,7 @@ import {
   SELECT_GROUPS,
   type Select,
 } from './lookups.ts';
+import { readUsedUpRates } from './permits.ts';
 import { type ActorColumns, decodeRowColumns, decodeStepColumns, partitionOf, toText } from './rows.ts';
 import { selectTexts, TEXT_BYTES, VIEW_BYTES, WHOLE_VIEW } from './schema.ts';
 import type { Topology } from './worker.ts';
@@ -248,9 +249,13 @@ function openActorReads(
     if ('code' in actor) return { outcome: actor, index: null };
     if (actor.fault !== undefined && deps.hasOtherCode?.(type))
       return { outcome: buildDeployError(actor.fault), index: null };
-    return responseWith(
-      buildReadOutcome(deps, actor, { name, row, index: found.index, sinceMs: found.since_ms }, wallMs()),
-    );
+    const stored = { name, row, index: found.index, sinceMs: found.since_ms };
+    // Few reads need the state of a rate, so the first result stands unless it has asked for one.
+    const asked: string[] = [];
+    const outcome = buildReadOutcome(deps, actor, stored, wallMs(), (key) => void asked.push(key));
+    if (asked.length === 0) return responseWith(outcome);
+    const usedUp = await readUsedUpRates(read, name, asked).catch(asUnavailable);
+    return responseWith(buildReadOutcome(deps, actor, stored, wallMs(), (key) => usedUp.get(key)));
   };
   return { read: readActor, readRow };
 }

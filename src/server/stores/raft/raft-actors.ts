@@ -22,7 +22,7 @@ import {
 } from '../../actors/owner/reads.ts';
 import type { ActorStore, Loaded } from '../../actors/owner/store.ts';
 import type { StopTimeout } from '../../actors/owner/wind-down.ts';
-import { showAsStored } from '../../actors/step/show.ts';
+import { type Shown, showAsStored } from '../../actors/step/show.ts';
 import { type ActorChange, bytesOf, countMessage } from '../../wire/actor-changes.ts';
 import { encodeChange } from '../../wire/actor-encoding.ts';
 import { measureDelta } from '../../wire/delta.ts';
@@ -245,11 +245,7 @@ export class RaftActors implements ActorHooks {
       if (stored === null) return respond(absent);
       showActor(this.#deps, name, stored.row, (shown) => {
         if ('fault' in shown) this.#ownership?.owner.reportUnreadable(name, shown.fault as string);
-        respond(
-          'code' in shown
-            ? shown
-            : { ...absent, ...buildReadOutcome(this.#deps, shown, { ...stored, name }, this.#deps.wallMs()) },
-        );
+        respond('code' in shown ? shown : { ...absent, ...this.#describe(shown, { ...stored, name }) });
       });
     }, find);
     return null;
@@ -264,13 +260,12 @@ export class RaftActors implements ActorHooks {
     const stored = this.#replica.stateMachine.actorTables.get(name);
     if (stored === null) return this.#addDeadLetters(name, ABSENT);
     const shown = showAsStored(this.#deps.types, name, stored.row);
-    return (
-      shown &&
-      this.#addDeadLetters(
-        name,
-        buildReadOutcome(this.#deps, shown, { ...stored, name }, this.#deps.wallMs()),
-      )
-    );
+    return shown && this.#addDeadLetters(name, this.#describe(shown, { ...stored, name }));
+  }
+
+  #describe(shown: Shown, stored: Parameters<typeof buildReadOutcome>[2]): Outcome {
+    const isRateUsedUp = (key: string) => this.#ownership?.owner.isRateUsedUp(stored.name, key);
+    return buildReadOutcome(this.#deps, shown, stored, this.#deps.wallMs(), isRateUsedUp);
   }
 
   #addDeadLetters(to: string, outcome: Outcome): Outcome | null {

@@ -83,6 +83,17 @@ describe.skipIf(!hasPostgres)('a rate', () => {
     expect(startsMs).toHaveLength(8);
   });
 
+  it('is named by a read only if it holds the invocation, and the concurrency otherwise', async () => {
+    const rate = { starts: 2, periodMs: 3_600_000 };
+    const { create, client, seen } = await start(1, { rate, concurrency: 1 });
+    for (const n of range(3)) await create('ann', n);
+    const waiting = () =>
+      expect.poll(async () => (await client.actor('job', 'ann-2').getSnapshot())?.invocations, PATIENT);
+    await waiting().toMatchObject([{ waitsFor: 'slot', limit: { option: 'concurrency' } }]);
+    seen.isOpen = true;
+    await waiting().toMatchObject([{ waitsFor: 'rate', rate, limit: null }]);
+  });
+
   it('follows a deploy that shortens its period', async () => {
     const options = { rate: { starts: 1, periodMs: 86_400_000 } };
     const { create, finish, restart, orderOf } = await start(1, options);
