@@ -23,8 +23,6 @@ import { inModel, type Trail } from './trail.ts';
 
 /** The real time for shortening a failure. Test runners end a test after 5 s by default, but a page needs more anyway. */
 const SHRINK_MS = { local: 2000, page: 30_000 };
-/** The paths for timers that stay pending in later states get as many steps as the planned ones, or else so many. */
-const MIN_TIMER_STEPS = 50;
 
 /**
  * Tests an implementation against its machine: a class, another machine, a node of a protocol, or a page. It generates
@@ -141,9 +139,8 @@ async function takeSuite(
   excused: Set<string>,
 ): Promise<Trail[]> {
   const take = (trail: Trail) => executePossible(harness, trail, run, excused);
-  const plannedSteps = suite.trails.reduce((sum, { length }) => sum + length, 0);
   const taken: Trail[] = [];
-  for (const trails of [suite.trails, run.ownTimers.listPaths(Math.max(plannedSteps, MIN_TIMER_STEPS))])
+  for (const trails of [suite.trails, run.ownTimers.listPaths(suite.trails)])
     for (const trail of trails) {
       taken.push(trail);
       const first = await take(trail);

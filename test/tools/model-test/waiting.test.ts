@@ -55,6 +55,26 @@ describe("the implementation's own timers", () => {
       expect(failingSteps(await failureOf(testLamp(onChange)))).toMatch(/wait [^,]*$/);
   });
 
+  it('cost steps in proportion to the length of a chart', async () => {
+    const countSteps = async (count: number) => {
+      const pages = Array.from({ length: count }, (_, page) => [
+        page,
+        { on: { next: `${(page + 1) % count}` } },
+      ]);
+      const { steps } = await testModel({
+        machine: create({ initial: '0', states: Object.fromEntries(pages) }),
+        start: () => ({ page: 0 }),
+        send(app) {
+          app.page = (app.page + 1) % count;
+          setTimeout(() => {}, 100);
+        },
+        read: ({ page }) => `${page}`,
+      });
+      return steps;
+    };
+    expect(await countSteps(100)).toBeLessThan(15 * (await countSteps(10)));
+  });
+
   it('are listed if they are pending after `stop`, and pass if they do no harm', async () => {
     const { uncovered, report } = await testLamp(() => setInterval(() => {}, 2000), { stop() {} });
     expect([uncovered, report]).toEqual([
