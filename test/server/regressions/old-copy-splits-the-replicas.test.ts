@@ -7,9 +7,10 @@
  */
 import { cpSync, renameSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
-import { expect, it } from 'vitest';
+import { expect, it, vi } from 'vitest';
 import { CHECKPOINT_TERMS } from '../../../machines/raft/lineage.ts';
 import { lastIndex } from '../../../machines/raft/log.ts';
+import { AppliedLineage } from '../../../src/core/replica/raft/applied-lineage.ts';
 import { adminCommand } from '../../../src/server/cli/admin.ts';
 import { runCommand } from '../../support/command.ts';
 import { ignoreStalls } from '../../support/stalls.ts';
@@ -132,11 +133,20 @@ it('a follower stops although its leader has compacted more terms than a checkpo
   await expectStop(cluster);
 });
 
-it('a follower that has only missed as many terms catches up, and knows them from then on', async () => {
+it('a follower that has only missed as many terms catches up, unless its leader has forgotten them', async () => {
   const cluster = await EmbeddedCluster.start(['n1', 'n2', 'n3']);
   await expect.poll(() => cluster.ask('n1', 'PUT', '/kv/old', 1), PATIENCE).toMatchObject({ status: 200 });
   await cluster.stop('n1');
   await forgetCurrentTerm(cluster);
+  {
+    // A leader whose checkpoints are of format 26 knows only their terms.
+    using _forgotten = vi.spyOn(AppliedLineage.prototype, 'terms', 'get').mockReturnValue([]);
+    await cluster.run('n1').catch(() => {});
+    await expect
+      .poll(() => cluster.log('n1'), PATIENCE)
+      .toMatch(/no longer knows the terms.*Keep the directory/);
+    await cluster.stop('n1');
+  }
   await cluster.run('n1');
   await cluster.ready('n1');
   const termsOf = (id: string) => cluster.node(id).replica.state.lineage.terms;
