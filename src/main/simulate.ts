@@ -34,8 +34,8 @@ const WANTED = { verbose: false, tail: false, json: false, result: 'after a fail
  * @example
  * it('survives random faults', () => void simulate(raft, { seeds: 50 }), 300_000);
  * @returns the verdict in words, with what was not checked
- * @throws Error with the steps and the seed of the first failed run; also if all runs were inconclusive, or an option is
- * invalid
+ * @throws Error with the steps and the seed of the first failed run; also if all runs were inconclusive, if a
+ * `sometimes` has held in none of them, or if an option is invalid
  */
 export function simulate(protocol: ProtocolDefinition, options: SimulateOptions = {}): string {
   return explainErrors(() => {
@@ -58,7 +58,7 @@ export function simulate(protocol: ProtocolDefinition, options: SimulateOptions 
     checkNames(optionsOf(0));
     MODULE_RUNS.set(FILE, (...given) => new ProtocolRun(protocol, ...given));
 
-    const campaign = new SimulatedCampaign();
+    const campaign = new SimulatedCampaign(optionsOf, protocol);
     for (let index = 0; index < runs; index += 1) {
       const run = optionsOf(index);
       const { outcome } = runTask({ options: run, isStock: false, wanted: WANTED, shrinks: true });
@@ -68,7 +68,7 @@ export function simulate(protocol: ProtocolDefinition, options: SimulateOptions 
         const lines = [...outcome.lines, ...explained.lines, '', ...formatCommands(run)];
         throw new Error([failureLine(run, explained.diagnosis), '', ...lines].join('\n'));
       }
-      campaign.add(run, outcome);
+      campaign.add(outcome);
     }
     const conclusion = campaign.conclude();
     const text = [...conclusion.notes, ...formatConclusion(conclusion)].join('\n');

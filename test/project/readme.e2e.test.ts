@@ -102,6 +102,7 @@ describe('the commands of the README', () => {
     if (SOAK) return command;
     return command
       .replace('check raft', 'check raft --timeouts 2 --writes 0')
+      .replace(/actorum sim \S+\.ts$/, '$& --test-count 2')
       .replace(/--test-count \d+/, '--seed 1 --test-count 2 --jobs 1')
       .replace(/actorum test .*/, `$& --node-count ${/-w (lww-kv|broadcast)/.test(line) ? 2 : 3}`)
       .replace('npm start', 'npm start -- --node-count 3 --rate 50 --time-limit 6')

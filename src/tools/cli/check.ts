@@ -351,7 +351,7 @@ function searchInRounds(
   let roundBeganMs = monotonicMs();
   let lacksTime = false;
   const result = checkInRounds(protocol, {
-    fixed,
+    fixed: { ...fixed, testsInvariants: true },
     maxStates: maxStates ?? MAX_STATES,
     timeMs: seconds * 1000,
     onProgress(bounds, soFar, search) {
@@ -395,7 +395,12 @@ function searchOnce(
     watchGrowth(search, soFar);
     return showProgress(soFar);
   };
-  const search: ProtocolCheck = new ProtocolCheck(protocol, { ...settings, maxStates, onProgress });
+  const search: ProtocolCheck = new ProtocolCheck(protocol, {
+    ...settings,
+    maxStates,
+    onProgress,
+    testsInvariants: true,
+  });
   const conclusion = search.run();
   progress.end();
   return { check: search, conclusion, settings, verdict: concludeCheck(search, conclusion) };

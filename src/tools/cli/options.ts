@@ -57,7 +57,7 @@ export const clusterCommand = (name: string, description: string) =>
     .option('--nemesis <list>', 'none, all, or faults such as loss:0.05,kill@2 (twice a second)', joined)
     .option('--topology <name>', `for broadcast: ${TOPOLOGIES.join(', ')}`, choice(TOPOLOGIES))
     .option('--seed <n>', 'seed of the load, faults and latencies (default: random, printed)', seed)
-    .option('--test-count <n>', 'run this many seeds, up to the first failure', integer(1, 1_000_000), 1)
+    .option('--test-count <n>', 'run this many seeds, up to the first failure', integer(1, 1_000_000))
     .optionsGroup(RARE)
     .option('--latency-dist <kind>', 'constant, uniform (0 to twice the mean) or, in test, exponential')
     .option('--key-count <n>', 'number of keys in use at a time', integer(1, 100_000))

@@ -14,6 +14,7 @@ import { checkTargets } from '../faults/grammar.ts';
 import { openReport, writeReport } from '../report/file.ts';
 import { type ExplainedFailure, repeatLogs, shrinkFailure } from '../shrink/index.ts';
 import { SimulatedCampaign } from '../simulator/campaign.ts';
+import { judgeInvariants } from '../simulator/invariant-sample.ts';
 import {
   MOST_DRAWN_NODES,
   replayCommand,
@@ -64,19 +65,20 @@ export async function simCommand(
   if (actors !== undefined) await registerActors(actors, loadServerTools, warn);
   if (given.report !== null) openReport(given.report);
   const seed = given.seed ?? freshSeed();
-  if (given.protocol !== undefined) await useProtocol(given, given.protocol, seed);
+  const protocol = given.protocol === undefined ? undefined : await useProtocol(given, given.protocol, seed);
   useSettings(given);
   if (given.runs === 1) return runOne(given, seed);
   const options = optionsFor(given, seed);
   // Runs with fewer nodes than the largest lack the faults of the others.
   const nodes = given.fixed.nodes ?? options.protocol?.nodes ?? MOST_DRAWN_NODES;
   checkTargets(options.nemesis, simulatedNodes({ ...options, nodes }), options.protocol);
-  const jobs = given.jobs ?? availableParallelism();
-  return runMany(given, seed, jobs === 1 ? THIS_PROCESS : openPool(jobs, actors));
+  // Starting the workers would cost more than a few seconds of runs.
+  const jobs = given.jobs ?? (given.hasWorkLimit ? 1 : availableParallelism());
+  return runMany(given, seed, jobs === 1 ? THIS_PROCESS : openPool(jobs, actors), protocol);
 }
 
 /** Loads the module of a protocol, and adds it to the fixed options. */
-async function useProtocol(given: SimArguments, file: string, seed: number): Promise<void> {
+async function useProtocol(given: SimArguments, file: string, seed: number): Promise<ProtocolDefinition> {
   const protocol = await registerProtocol(file);
   const summary = summarizeProtocol(protocol);
   const { workload = summary.workload } = given.fixed;
@@ -86,6 +88,7 @@ async function useProtocol(given: SimArguments, file: string, seed: number): Pro
   given.fixed.protocol = { file, ...summary, ...replaced };
   const nodes = simulatedNodes(optionsFor(given, seed));
   planRequests(bindToNodes(protocol, nodes), nodes, given.fixed.workload);
+  return protocol;
 }
 
 /** Adds the settings to the fixed options, and warns of those that the workload does not have, as `test` does. */
@@ -151,14 +154,19 @@ async function runOne(given: SimArguments, seed: number): Promise<number> {
  * Performs many runs, in as many processes as requested. If one needs a trace or a report, it is repeated in this
  * process.
  */
-async function runMany(given: SimArguments, seed: number, pool: WorkerPool): Promise<number> {
-  const { runs, json, verbose, tail } = given;
+async function runMany(
+  given: SimArguments,
+  seed: number,
+  pool: WorkerPool,
+  protocol: ProtocolDefinition | undefined,
+): Promise<number> {
+  const { runs, hasWorkLimit, json, verbose, tail } = given;
   const optionsOf = (index: number) => optionsFor(given, (seed + index) >>> 0);
   const progress = new ProgressLine();
   const showsProgress = !json && !given.quiet && !verbose && !tail;
   const start = (index: number) => pool.run(taskOf(given, optionsOf(index)));
   let last = { index: 0, result: null as WorkerReply | null };
-  const campaign = new SimulatedCampaign();
+  const campaign = new SimulatedCampaign(optionsOf, protocol);
   try {
     // Opens the trace once before the runs, so that errors in its options are reported now and not at the end.
     await (await watch(given, optionsOf(0)))?.close();
@@ -168,17 +176,18 @@ async function runMany(given: SimArguments, seed: number, pool: WorkerPool): Pro
       if (outcome.lines.length > 0) progress.end();
       for (const line of outcome.lines) print(line);
       if (outcome.failure !== null) break;
-      if (showsProgress) progress.show(() => `${last.index + 1} of ${runs} seeds`);
-      campaign.add(optionsOf(last.index), outcome);
+      campaign.add(outcome);
+      if (hasWorkLimit && campaign.workShare >= 1) break;
+      if (showsProgress) progress.show(() => `${last.index + 1}${hasWorkLimit ? '' : ` of ${runs}`} seeds`);
     }
   } finally {
     progress.end();
     await pool.close();
   }
   if (!(await complete(given, optionsOf(last.index), last.result))) return 1;
-  const conclusion = campaign.conclude();
+  const conclusion = campaign.conclude(protocol && judgeInvariants(protocol, last.index + 1, optionsOf));
   const { valid, verdict, notes } = conclusion;
-  if (json && valid === false)
+  if (json && valid !== true)
     print(JSON.stringify({ valid, failure: verdict.text, assumptions: last.result?.outcome?.assumptions }));
   for (const note of notes) printDetail(given, note);
   printConclusion(given, conclusion);

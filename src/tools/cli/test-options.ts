@@ -22,6 +22,7 @@ import {
   countNodes,
   defaultModeOf,
   planRequests,
+  takesMoreNodes,
   workloadOf,
 } from '../workloads/user-protocol.ts';
 import { type Settings, toBasic, type Workload } from '../workloads/workload.ts';
@@ -117,9 +118,10 @@ export function readArguments(args: readonly string[]) {
   const given = parse(TEST, args.slice(0, end));
   if (given === null) return null;
   const forNode = args.slice(end + 1);
-  if (given.bin === undefined) return { ...given, file: fileOf(given), forNode };
+  const { testCount = 1 } = given;
+  if (given.bin === undefined) return { ...given, testCount, file: fileOf(given), forNode };
   // Maelstrom passes the words that belong to no option to the program.
-  return { ...given, file: undefined, forNode: [...given.operands[0], ...forNode] };
+  return { ...given, testCount, file: undefined, forNode: [...given.operands[0], ...forNode] };
 }
 
 /**
@@ -202,9 +204,8 @@ export function readOptions(
   };
 }
 
-/** The last role takes the nodes that remain. If it has only one, its chart probably does not replicate. */
 function countDefaultNodes(definition: ProtocolDefinition | undefined): number {
-  if (definition?.roles.at(-1)?.count === 1) return countNodes(definition);
+  if (definition !== undefined && !takesMoreNodes(definition)) return countNodes(definition);
   return Math.max(DEFAULT_NODES, countMembers(definition?.roles ?? []));
 }
 

@@ -159,6 +159,7 @@ async function test(options: TestOptions, seed: number, command: string, deps: S
   const page = await report(options.report ?? true, store, sources);
   const index = writeIndex(options.store);
   const details = [
+    ...suggestMode(options, runs),
     ['seed', String(seed)],
     ...(all.valid === false ? [['run again', command] as const] : []),
     ['written to', `${store.directory} (history, results.json, node-logs/)`],
@@ -168,6 +169,16 @@ async function test(options: TestOptions, seed: number, command: string, deps: S
   const written = all.valid === true && page !== null ? [['report', page] as const] : details;
   const judgements = runs.flatMap((run) => run.judgements);
   return { all, judgements, lines: reportLines(runs, written, style), directory: store.directory };
+}
+
+/** A program often implements only one mode of `lww-kv`, and by default both are tested. */
+function suggestMode({ bin, mode, runs }: TestOptions, reported: readonly Reported[]) {
+  const passed = runs.filter((_, index) => reported[index]?.source.verdict.valid === true);
+  if (bin === undefined || mode !== undefined || runs.length === 1 || passed.length !== 1) return [];
+  const only = passed[0]!.workload.mode;
+  return [
+    ['modes', `only ${only} has passed; if the program has no other mode, add --mode ${only}`] as const,
+  ];
 }
 
 /** The verdict of `--test-count`. */

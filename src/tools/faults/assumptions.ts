@@ -9,9 +9,10 @@ import type { Prng } from '../../core/util/prng.ts';
 
 /** Keeps the faults of `sim` and `test` within what a user's protocol assumes. */
 
-export type Assumptions = Pick<ProtocolDefinition, 'network'> & {
-  readonly roles: readonly Pick<ProtocolRole, 'name' | 'count' | 'failures'>[];
-};
+export type Assumptions = Pick<ProtocolDefinition, 'network'> &
+  Partial<Pick<ProtocolDefinition, 'nodeCount' | 'stickyClients'>> & {
+    readonly roles: readonly Pick<ProtocolRole, 'name' | 'count' | 'failures'>[];
+  };
 
 /** What a protocol can rely on, and a fault can break. */
 export type Assumption =

@@ -1,3 +1,4 @@
+import { descending } from 'd3-array';
 import {
   describeWrite,
   type FinalRead,
@@ -20,7 +21,7 @@ export type LostWritesResult = {
   readonly acknowledged: number;
   /** Writes whose value is still there at the end. */
   readonly held: number;
-  /** Writes that were replaced by a write or delete whose client had read them. */
+  /** Writes that were replaced by a write or delete whose client had read them, and whose timestamp is not lower. */
   readonly covered: number;
   /** Writes that were lost with the memory of the only node that had them. */
   readonly forgotten: number;
@@ -57,8 +58,8 @@ export type LostWritesOptions = {
 
 /**
  * Checks the acknowledged writes of a store in which every node accepts writes. At the end, each of them must be
- * there, or be replaced by a later one. This needs no timestamps, because the history contains what each client had
- * read: a write replaces exactly the values that its client had read (`saw`), and everything that these had replaced.
+ * there, or be replaced by a later one. The history contains what each client had read: a write replaces the values
+ * that its client had read (`saw`), and everything that their clients had read, unless its timestamp loses to theirs.
  *
  * Every key must be read at every node at the end, as `final_read`.
  *
@@ -132,7 +133,7 @@ export function outcomesOf(
   history: StoreHistory,
 ): { readonly write: StoreWrite; readonly outcome: SurvivalOutcome }[] {
   const held = heldValues(history.finals);
-  const covered = coveredWrites(history.writes);
+  const covered = coveredWrites(history);
   const unread = unreadKeys(history);
   const outcomeOf = ({ id, forgotten }: StoreWrite): SurvivalOutcome =>
     held.has(id) ? 'held' : covered.has(id) ? 'covered' : forgotten ? 'forgotten' : 'lost';
@@ -145,12 +146,32 @@ function heldValues(finals: readonly FinalRead[]): ReadonlySet<string> {
   return new Set(finals.flatMap(({ values }) => [...values]));
 }
 
-/** The writes that a client had read before it wrote or deleted the key. */
-function coveredWrites(writes: StoreHistory['writes']): ReadonlySet<string> {
-  const covered = new Set<string>();
-  for (const { happened, f, saw } of writes.values()) {
+/**
+ * The writes that a successor has replaced: a write or delete whose client had seen them, directly or through other
+ * successors. A successor with a lower timestamp is dropped itself, and one with the same timestamp counts only if a
+ * read has returned it.
+ */
+function coveredWrites({ writes, reads }: StoreHistory): ReadonlySet<string> {
+  const wasRead = new Set(reads.flatMap(({ values }) => values));
+  const rankOf = ({ ts = Number.POSITIVE_INFINITY }: StoreWrite) => ts;
+  const winsTies = ({ id, f }: StoreWrite) => f === 'delete' || wasRead.has(id);
+  const successors = [...writes.values()]
     // No read can show that a delete of unknown outcome happened, so it may have happened.
-    if (happened || f === 'delete') for (const id of saw) covered.add(id);
+    .filter(({ happened, f }) => happened || f === 'delete')
+    .sort((a, b) => descending(rankOf(a), rankOf(b)) || Number(winsTies(b)) - Number(winsTies(a)));
+  const reached = new Set<string>();
+  const covered = new Set<string>();
+  // The strongest successor of a write reaches it first, so each write is visited once.
+  for (const successor of successors) {
+    const open = [...successor.saw];
+    for (let id = open.pop(); id !== undefined; id = open.pop()) {
+      const write = writes.get(id);
+      if (write === undefined || reached.has(id)) continue;
+      reached.add(id);
+      for (const earlier of write.saw) open.push(earlier);
+      const { ts = Number.NEGATIVE_INFINITY } = write;
+      if (rankOf(successor) > ts || (rankOf(successor) === ts && winsTies(successor))) covered.add(id);
+    }
   }
   return covered;
 }

@@ -397,11 +397,15 @@ export class PropertyMonitor {
 
   /** The assumptions that this run does not keep. */
   #listUnkept(nemesis: readonly Injection[], latencyMs: number | undefined): string[] {
-    const { network, assuming, workload } = this.protocol;
+    const { network, assuming, workload, nodeCount } = this.protocol;
     const unkept = nemesis.flatMap((injection) => {
       const assumption = findBrokenAssumption(this.protocol, injection);
       return assumption === null ? [] : [`--nemesis ${injection.fault} breaks the assumption ${assumption}`];
     });
+    if (nodeCount !== null && nodeCount !== this.#names.length)
+      unkept.push(
+        `a run with ${counted(this.#names.length, 'node')} breaks the assumption nodeCount: ${nodeCount}`,
+      );
     if (network.synchronous && latencyMs === undefined)
       unkept.push(
         'real processes cannot keep the assumption synchronous: true, so timers must outlast their delays',

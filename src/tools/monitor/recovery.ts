@@ -6,6 +6,7 @@ import { listOutages, mayReturn, Outage } from '../faults/outage.ts';
 import type { FaultScheduler } from '../faults/scheduler.ts';
 import { type CalmCluster, CalmLoad, type Script } from '../workloads/calm-load.ts';
 import type { ClientDriver } from '../workloads/client-driver.ts';
+import { judgeOptionalRequest } from '../workloads/optional-request.ts';
 import {
   describeAway,
   FINAL_READS_MS,
@@ -202,7 +203,21 @@ export class Recovery {
     }
     if (this.#isDue(RECOVERY_RULE))
       yield* this.#judge(RECOVERY_RULE, hasFinalReads(workload) ? undefined : script);
-    if (!this.#hasStalled) this.recoveryMs = run.nowMs() - beganMs;
+    if (this.#hasStalled) return;
+    this.recoveryMs = run.nowMs() - beganMs;
+    yield* this.#judgeOptionalRequest();
+  }
+
+  *#judgeOptionalRequest(): Waiting<void> {
+    const run = this.#run;
+    const { optionalRequest } = run.workload;
+    if (optionalRequest === undefined || this.#judgements.get(RECOVERY_RULE)?.status !== 'held') return;
+    const about = { ...run, protocol: run.monitor?.protocol, servers: this.#listServers() };
+    const result = yield* judgeOptionalRequest(about, optionalRequest);
+    if (run.isAbandoned() || run.monitor?.hasLeft) return;
+    // If the run's own history is not valid either, its verdict says more.
+    if (!('problem' in result)) this.#waivers.push(result);
+    else if (findViolation(run) === undefined) this.#stall(result);
   }
 
   /** Draws tolerated nodes whose absence keeps the protocol's assumption, and that leave a server. */

@@ -32,6 +32,7 @@ import { Pace } from './pace.ts';
 import { QueuedMonitor, type StepReport } from './queued-monitor.ts';
 import { awaitAgreement, awaitAllReplies, awaiting, type RecoveryOptions, waitFor } from './recovery.ts';
 import { argsOf, type RunDependencies, type RunOptions } from './run-options.ts';
+import { TrafficMeter } from './traffic-meter.ts';
 import { WallClocks } from './wall-clocks.ts';
 
 const ASK_TIMEOUT_MS = 1000;
@@ -78,6 +79,7 @@ export class ProcessRun {
   /** Null if nothing is recorded. */
   readonly trace: RunTrace | null;
   readonly #cluster: ProcessCluster;
+  readonly #traffic: TrafficMeter;
   readonly #clocks: WallClocks | undefined;
   readonly #failures: NodeFailures | undefined;
   #faulty: FaultyProcesses | null = null;
@@ -107,6 +109,7 @@ export class ProcessRun {
     // Every wait in the run listens to one of these signals.
     setMaxListeners(0, this.#abandoned, this.#healed.signal);
     this.trace = trace ? new RunTrace(trace, this.#startMs, () => this.sinceStartMs()) : null;
+    this.#traffic = new TrafficMeter(options.nodes.length);
     this.network = new Network({
       latency: options.latency,
       protocol: monitor && { assumptions: monitor.protocol, nemesis: options.nemesis },
@@ -120,6 +123,7 @@ export class ProcessRun {
         monitor && ((node, body, length) => monitor.observeNode(node, body as StepReport, length)),
       onPeerMessage: (message) => {
         this.leaders.watch(message);
+        this.#countTraffic(message.body.type);
         this.#faults?.observeSend(message.src);
       },
       tracer: this.trace?.tracer ?? null,
@@ -216,6 +220,14 @@ export class ProcessRun {
     } finally {
       this.#monitor?.close();
     }
+  }
+
+  #countTraffic(type: string): void {
+    // Each operation has two events.
+    const note = this.#traffic.count(type, this.sinceStartMs(), Math.ceil(this.recorder.events.length / 2));
+    if (note === null) return;
+    this.#tell(note);
+    this.loadNotes.push(note);
   }
 
   async #checkRemainingSteps(): Promise<void> {
@@ -330,7 +342,9 @@ export class ProcessRun {
     const toMs = this.sinceStartMs();
     const shortfall = pace.end();
     const notes = [workload.script ? null : shortfall, lag.stop()];
-    if (!this.#abandoned.aborted) this.loadNotes.push(...notes.filter((note) => note !== null));
+    // Endless traffic explains both, so their advice would mislead.
+    if (!this.#abandoned.aborted && this.#traffic.note === null)
+      this.loadNotes.push(...notes.filter((note) => note !== null));
     await this.#heal();
     this.load = { fromMs, toMs };
     monitor?.endLoad();

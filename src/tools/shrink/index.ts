@@ -4,7 +4,7 @@ import { withoutConsole } from '../../core/platform/virtual-globals.ts';
 import type { Diagnosis, TraceSink } from '../../core/trace/format.ts';
 import { counted } from '../../core/util/format.ts';
 import type { SimulationOptions } from '../simulator/options.ts';
-import { formatEvidence, listAnomalies } from '../simulator/report.ts';
+import { formatEvidence, listAnomalies, suggestAssumptions } from '../simulator/report.ts';
 import type { SimulatedRun } from '../simulator/run.ts';
 import { createRun } from '../simulator/task.ts';
 import { fitSentence, formatSection, type Row } from '../steps/print.ts';
@@ -78,7 +78,10 @@ export function shrinkFailure(
     ...formatEvidence(rows, diagnosis, remark),
     '',
     ...formatSection('In the end:', states),
-    ...[listAnomalies(result).join('\n'), ...[...notes, ...dropped].map(fitSentence)]
+    ...[
+      listAnomalies(result).join('\n'),
+      ...[...notes, ...dropped, ...suggestAssumptions(options, result.history)].map(fitSentence),
+    ]
       .filter(Boolean)
       .flatMap((text) => ['', text]),
   ];

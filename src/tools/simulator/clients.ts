@@ -20,6 +20,8 @@ export type ClientsOptions = {
   /** The nodes that clients may use; more may join. */
   readonly nodes: readonly string[];
   readonly keys: number;
+  /** Whether the clients of a user's workload draw a node for each operation. */
+  readonly moves?: boolean | undefined;
   /** The size of written values in messages; 0 for plain numbers. The history always contains numbers. */
   readonly valueBytes: number;
   /**
@@ -62,10 +64,10 @@ export class Clients extends ClientDriver {
   readonly #late = new Map<string, Set<unknown>>();
 
   constructor(schedule: Schedule, prng: Prng, network: Network, options: ClientsOptions) {
-    const { workload, count, nodes, keys, maelstrom } = options;
+    const { workload, count, nodes, keys, moves, maelstrom } = options;
     const nowMs = () => schedule.nowMs;
     super({
-      drawn: workload.clients({ prng: prng.fork(), count, nodes: () => nodes, keys }),
+      drawn: workload.clients({ prng: prng.fork(), count, nodes: () => nodes, keys, moves }),
       count,
       prng,
       recorder: new Recorder(nowMs),

@@ -19,6 +19,7 @@ import {
 import { FAULTS } from '../faults/index.ts';
 import { LOAD_FAULTS } from '../faults/load.ts';
 import { isTriggered, TRIGGERED_FAULTS } from '../faults/triggered.ts';
+import { takesMoreNodes } from '../workloads/user-protocol.ts';
 import type { Settings } from '../workloads/workload.ts';
 import { formatMoves, type Move } from './moves.ts';
 import type { BugName } from './planted-bugs.ts';
@@ -42,6 +43,8 @@ export type SimulationOptions = {
   /** Client operations per second, over all clients. */
   readonly opsPerSecond: number;
   readonly concurrency: number;
+  /** Whether the clients of a protocol's own workload draw a node for each operation. */
+  readonly movesClients?: boolean;
   readonly keys: number;
   /** The size of a written value; 0 for plain numbers. Only for lin-kv and ryw-kv. */
   readonly valueBytes: number;
@@ -350,14 +353,43 @@ const FAULT_FREE_INTERVAL = 10;
 /** With so many operations per second, a node often has several open requests. */
 const OVERLAPPING_RATE = 40;
 
+/** The last `count` of every `period` seeds. The periods are coprime, also to those of the faults, so all combinations occur. */
+const VARIATIONS = {
+  /** Half of an even number of nodes is no majority. */
+  extraNode: { period: 7, count: 2 },
+  /** A client carries what it has seen to a node that may lag behind. */
+  movingClients: { period: 3, count: 1 },
+  /** Under a steady load, the next operation hides what the first one has left. */
+  lightLoad: { period: 11, count: 2 },
+};
+const LIGHT_LOAD = { seconds: 2, opsPerSecond: 2 };
+
 /**
- * The options that a seed draws for a user's protocol. Its faults keep to the protocol's assumptions.
+ * The options that a seed draws for a user's protocol. They keep to the protocol's assumptions.
  * @param given the faults that will replace the drawn ones. The load is drawn to suit them
  */
 export function drawProtocolOptions(
   seed: number,
   protocol: SimulatedProtocol,
   given?: readonly Injection[],
+): SimulationOptions {
+  const has = ({ period, count }: typeof VARIATIONS.extraNode) =>
+    (seed + period - 1) % period >= period - count;
+  const options = drawLoadAndFaults(seed, protocol, given);
+  const mayMove = protocol.workload === 'model' && !protocol.stickyClients;
+  const isLight = has(VARIATIONS.lightLoad) && protocol.workload !== null;
+  return {
+    ...options,
+    ...(has(VARIATIONS.extraNode) && takesMoreNodes(protocol) && { nodes: protocol.nodes + 1 }),
+    ...(has(VARIATIONS.movingClients) && mayMove && { movesClients: true }),
+    ...(isLight && LIGHT_LOAD),
+  };
+}
+
+function drawLoadAndFaults(
+  seed: number,
+  protocol: SimulatedProtocol,
+  given: readonly Injection[] | undefined,
 ): SimulationOptions {
   const drawn = drawOptions(seed, protocol.workload === 'model' ? 'echo' : (protocol.workload ?? 'echo'));
   const prng = new Prng(seed ^ 0xfa17);

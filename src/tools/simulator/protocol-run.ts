@@ -56,6 +56,7 @@ import {
   type Reply,
   type Workload,
 } from '../workloads/workload.ts';
+import { CirculationWatch } from './circulation-watch.ts';
 import { DeterminismChecker } from './determinism.ts';
 import { EPOCH_MS, type SimulatedHost } from './host.ts';
 import { type SimulationOptions, simulatedNodes } from './options.ts';
@@ -93,6 +94,7 @@ export class ProtocolRun extends SimulatedRun<object> {
   readonly #awaitedSetups = new Set<string>();
   /** The clients of which a node has ignored a message. */
   readonly #ignoredClients = new Set<string | undefined>();
+  readonly #circulation = new CirculationWatch(this.options.nodes);
   readonly #activity = { longestDelayMs: 0, stepCount: 0 };
   /** Null until the faults have ended. */
   #recovery: Recovery | null = null;
@@ -283,13 +285,17 @@ export class ProtocolRun extends SimulatedRun<object> {
     if (violation !== null) throw new RunFailure(violation.text, violation.cause);
   }
 
-  #failOnGrowth(id: string, _cause: Cause, step: NodeStep, { timers }: NodeActor): void {
+  #failOnGrowth(id: string, cause: Cause, step: NodeStep, { timers }: NodeActor): void {
     const oversized = findOversized(step, MAX_PER_NODE.values);
     if (oversized !== null) throw new RunFailure(`${id}: ${oversized}`, { kind: 'growth' });
     if (timers.size > MAX_PER_NODE.timers)
       throw new RunFailure(`${id} has more than ${counted(MAX_PER_NODE.timers, 'running timer')}`, {
         kind: 'growth',
       });
+    const isCalm = this.#recovery !== null || this.options.nemesis.length === 0;
+    const endless =
+      isCalm && this.#circulation.observe(cause, step, this.#channels.delayed, this.schedule.nowMs);
+    if (endless) throw new RunFailure(endless, { kind: 'growth' });
     const maxMessages = MAX_PER_NODE.messages * this.options.nodes;
     const [message] = step.sent;
     if (message === undefined || this.#channels.delayed <= maxMessages) return;

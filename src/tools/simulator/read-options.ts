@@ -114,11 +114,13 @@ function readLatency({ latency, 'latency-dist': kind, ...others }: Given): Fixed
 
 /** The parts of a protocol from which a seed draws its options. */
 export function summarizeProtocol(protocol: ProtocolDefinition): SimulatedProtocol {
-  const { workload, network, roles } = protocol;
+  const { workload, network, roles, nodeCount, stickyClients } = protocol;
   return {
     workload: typeof workload === 'object' && workload !== null ? 'model' : workload,
     network,
     roles: roles.map(({ name, count, failures }) => ({ name, count, failures })),
+    ...(nodeCount !== null && { nodeCount }),
+    ...(stickyClients && { stickyClients }),
     ...(protocol.client !== null && { hasClientChart: true }),
     mode: defaultModeOf(protocol),
     nodes: countNodes(protocol),

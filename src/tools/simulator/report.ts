@@ -2,10 +2,11 @@ import { isKeyValue } from '../../../machines/workloads.ts';
 import type { Diagnosis } from '../../core/trace/format.ts';
 import { counted, formatMs, formatNumber, formatPairs } from '../../core/util/format.ts';
 import { formatNemesis } from '../faults/grammar.ts';
+import type { HistoryEvent } from '../histories/history.ts';
 import type { RunSource } from '../report/source.ts';
 import { formatSection, formatSteps, type Row } from '../steps/print.ts';
 import { conclude, violated } from '../workloads/verdict.ts';
-import { replayCommand, type SimulationOptions, simulatedNodes } from './options.ts';
+import { drawProtocolOptions, replayCommand, type SimulationOptions, simulatedNodes } from './options.ts';
 import type { RunResult } from './run.ts';
 
 /** Describes what is simulated, in the first line about a run. */
@@ -96,6 +97,30 @@ export function linesAbout(run: RunResult, wanted: Wanted): readonly string[] {
 export function listAnomalies({ verdict, failure }: RunResult): string[] {
   const anomalies = verdict.contradictions.length === 0 ? verdict.anomalies : [];
   return anomalies.map(({ text }) => text).filter((text) => text !== failure);
+}
+
+/** For a failed run of a protocol: what its seed has varied, and the declaration that rules it out. */
+export function suggestAssumptions(options: SimulationOptions, history: readonly HistoryEvent[]): string[] {
+  const { seed, protocol, nodes, movesClients } = options;
+  if (protocol === undefined) return [];
+  const hasExtraNode = nodes !== protocol.nodes && nodes === drawProtocolOptions(seed, protocol).nodes;
+  const byClient = Map.groupBy(
+    history.filter(({ type }) => type === 'invoke'),
+    ({ client }) => client,
+  );
+  const hasMoved = byClient.values().some((own) => own.some(({ node }) => node !== own[0]!.node));
+  return [
+    ...(hasExtraNode
+      ? [
+          `This run has ${nodes} nodes. If the protocol relies on ${protocol.nodes}, declare nodeCount: ${protocol.nodes} in protocol().`,
+        ]
+      : []),
+    ...(movesClients && hasMoved
+      ? [
+          'In this run, a client changes its node. If the protocol relies on each client staying with one, declare stickyClients: true in protocol().',
+        ]
+      : []),
+  ];
 }
 
 /** The verdict on a failed run: the violated rule, and how it was violated. */

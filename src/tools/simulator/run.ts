@@ -136,6 +136,7 @@ export abstract class SimulatedRun<Stats extends object> implements ClusterWatch
       nodes: actors?.servers ?? this.cluster.names,
       openChart: actors?.openChart,
       keys: options.keys,
+      moves: options.movesClients,
       valueBytes: actors === undefined && WITH_LARGE_VALUES.includes(workload) ? options.valueBytes : 0,
       maelstrom: options.protocol && {
         timeoutMs: clientTimeoutMs(this.workload, (minDelayMs + maxDelayMs) / 2, hasCrashes(options.nemesis)),

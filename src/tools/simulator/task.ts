@@ -40,6 +40,8 @@ export type RunOutcome = {
   readonly hasDroppedLogs: boolean;
   readonly traceHash: string;
   readonly virtualSeconds: number;
+  /** The number of the simulator's events, as a measure of the run's cost. */
+  readonly events: number;
   /** Acknowledged writes of lww-kv, and how many of them were lost. */
   readonly writes: WriteCounts | null;
 };
@@ -111,6 +113,7 @@ export function runTask(
       hasDroppedLogs: held.length > 0,
       traceHash,
       virtualSeconds: stats.virtualSeconds,
+      events: stats.events,
       writes: survival === undefined ? null : { acknowledged: survival.acknowledged, lost: survival.lost },
     },
     source: () => ({ ...simulationSource(result), command: replayCommand(options), messageLog }),

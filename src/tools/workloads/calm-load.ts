@@ -89,6 +89,8 @@ type Kind = {
   /** Such as `"txn" that writes`. */
   readonly name: string;
   readonly type: string;
+  /** The node that must serve it. Without one, any server may. */
+  readonly server: string | undefined;
   latest?: OpenCall;
   isServed: boolean;
   hasError10: boolean;
@@ -165,7 +167,7 @@ export class CalmLoad {
     const [type] = types;
     if (type !== undefined && !cluster.mayLeaveOut) {
       const problem = `served no "${type}", but replied with the error 10, "not supported", which Maelstrom rejects`;
-      return { nodes: this.#listServers(type), problem, cause: { kind: 'unsupported', type } };
+      return { nodes: this.#listServers({ type }), problem, cause: { kind: 'unsupported', type } };
     }
     const doubt = this.#doubt && `progress was not fully checked, because ${DOUBTS[this.#doubt]}`;
     const waivers = [
@@ -235,7 +237,11 @@ export class CalmLoad {
       const first = step();
       if (first === null || cluster.isOver()) continue;
       if (first.changesNode) this.#position += 1;
-      const kind = this.#addKind(first);
+      const { server, request } = first;
+      const isOwed = (name: string) =>
+        !cluster.mayIgnoreRequests && this.#listServers({ type: request.type }).includes(name);
+      if (server !== undefined && !isOwed(server)) continue;
+      const kind = this.#addKind(first, server);
       const unsent = [first];
       for (;;) {
         const stall = yield* this.#askInTurn(kind, () => [client, unsent.pop() ?? step()]);
@@ -296,7 +302,7 @@ export class CalmLoad {
   /** A node may refuse a request because it is busy, or not in charge. So each server gets one of this kind alone. */
   *#askInTurn(kind: Kind, draw: () => [client: number, call: UnaddressedCall | null]): Waiting<Stall | null> {
     const { isOver } = this.#cluster;
-    const servers = this.#listServers(kind.type);
+    const servers = this.#listServers(kind);
     for (let turn = 0; turn < servers.length && this.#isOwed(kind) && !isOver(); turn += 1) {
       const [client, call] = draw();
       if (call === null) break;
@@ -381,25 +387,25 @@ export class CalmLoad {
   }
 
   /** The running nodes that get the requests of this type. */
-  #listServers(type: string): readonly string[] {
+  #listServers({ type, server }: Pick<Kind, 'type'> & Partial<Kind>): readonly string[] {
     const { workload, servers, away } = this.#cluster;
-    return listReceivers(workload, type, servers, away);
+    return server === undefined ? listReceivers(workload, type, servers, away) : [server];
   }
 
-  #isRefusedByAll({ type, refusals }: Kind): boolean {
-    return refusals >= this.#listServers(type).length;
+  #isRefusedByAll(kind: Kind): boolean {
+    return kind.refusals >= this.#listServers(kind).length;
   }
 
   #sendNext(client: number): void {
     const call = this.#cluster.drawCall(client);
-    const servers = this.#listServers(call.request.type);
+    const servers = this.#listServers({ type: call.request.type });
     const node = servers.includes(call.node) ? call.node : servers[client % servers.length]!;
     this.#send(client, { ...call, node }, this.#kinds.get(nameKind(call)) ?? this.#addKind(call));
   }
 
-  #addKind(call: UnaddressedCall): Kind {
+  #addKind(call: UnaddressedCall, server?: string): Kind {
     const name = nameKind(call);
-    const kind = { name, type: call.request.type, isServed: false, hasError10: false, refusals: 0 };
+    const kind = { name, type: call.request.type, server, isServed: false, hasError10: false, refusals: 0 };
     this.#kinds.set(name, kind);
     return kind;
   }
@@ -506,9 +512,10 @@ export class CalmLoad {
     return !this.#cluster.history().some((one) => one.f === kind.type && hasDefiniteResult(one));
   }
 
-  #blameRefusals({ name, type }: Kind): Stall {
+  #blameRefusals(kind: Kind): Stall {
+    const { name, type } = kind;
     const problem = `served no ${name} ${this.#limit.text} after the last fault${describeAway(this.#cluster.away)}`;
-    return { nodes: this.#listServers(type), problem, cause: { kind: 'unserved', type } };
+    return { nodes: this.#listServers(kind), problem, cause: { kind: 'unserved', type } };
   }
 
   #blameSilence(call: OpenCall): Stall {

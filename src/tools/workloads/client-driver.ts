@@ -160,11 +160,11 @@ export abstract class ClientDriver {
   }
 
   /** Sends one request that is not the workload's. */
-  sendExtra(label: string, node: string, request: Request, onReply: OnReply): void {
+  sendExtra(label: string, node: string, request: Request, onReply: OnReply, timeoutMs?: number): void {
     const name = this.addressOf(label);
     this.onCall?.(label, null);
     this.recorder.extraRequest(name, node, request);
-    this.exchange(name, { node, request, operation: { f: request.type } }, onReply, true);
+    this.exchange(name, { node, request, operation: { f: request.type }, timeoutMs }, onReply, true);
   }
 
   /**

@@ -13,6 +13,7 @@ import {
   wrongEndsIn,
 } from '../histories/index.ts';
 import { canonicalJson } from '../histories/json.ts';
+import { OPTIONAL_REQUESTS } from './lww-kv-requests.ts';
 import { describeUnanswered, errorOutcome, hasReadFinally, requireUniqueWrites } from './maelstrom.ts';
 import { anything, type FieldRule, index, type ReplyBody, type ReplyShapes, type Shape } from './replies.ts';
 import {
@@ -47,8 +48,12 @@ const siblings: FieldRule = (value) =>
     ? undefined
     : 'a list of values, each with its vc';
 
-const FLAGS_SIBLINGS: Shape['rule'] = ({ values, conflict }) =>
-  conflict || (values as unknown[]).length < 2 ? undefined : 'with several values, yet without a conflict';
+const FLAGS_SIBLINGS: Shape['rule'] = ({ values, conflict }) => {
+  if (conflict === (values as unknown[]).length > 1) return undefined;
+  return conflict
+    ? 'with a conflict, yet without several values'
+    : 'with several values, yet without a conflict';
+};
 
 /** The two forms of a reply to a plain request: the one of mode lww and the one of mode vv. */
 function either(type: string, lww: Shape['fields'], vv: Shape['fields']): readonly Shape[] {
@@ -89,13 +94,17 @@ export function lwwKv(mode: Mode): ProtocolWorkload {
     clients: (options) => new StoreClients(options, mode),
     toOperations: (call, history) => toOperations(call, history, mode),
     check: (history, context) => survivalVerdict(history, mode, context),
-    basic: { clients: (options) => new BasicClients(options, mode) },
+    basic: {
+      clients: (options) => new BasicClients(options, mode),
+      optionalRequest: OPTIONAL_REQUESTS[mode],
+    },
   };
 }
 
 const MIX: Mix = { read: 35, write: 53, delete: 12 };
 const BASIC_MIX: Mix = { read: 40, write: 60 };
 const KEYS = 10;
+const UNWRITTEN_KEY = 'unwritten';
 
 /**
  * What a client knows about a key at one moment: the values of the writes that it has seen, and the vector that covers
@@ -218,9 +227,13 @@ class BasicClients implements Clients {
 
   /** A new client has seen nothing, so its first write is concurrent with an earlier one. Its second replaces the first. */
   scenario(client: number): ScenarioStep[] {
-    if (this.#missing.size === 0) return [];
+    const readMissing = () => ({
+      ...this.#call(client, 'read', UNWRITTEN_KEY, ''),
+      variant: 'of a missing key',
+    });
     const slot = this.#activeKeys.findIndex((key) => this.#latest.has(key));
-    return ['write', 'write', 'read'].map((f) => () => this.#call(client, f, this.#activeKeys.at(slot)!, ''));
+    const kinds = this.#missing.size === 0 ? [] : ['write', 'write', 'read'];
+    return [...kinds.map((f) => () => this.#call(client, f, this.#activeKeys.at(slot)!, '')), readMissing];
   }
 
   finalCalls(node: string): Call[] {

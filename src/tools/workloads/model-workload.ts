@@ -133,7 +133,7 @@ function toInvocation({ client, request }: OpenCall): Invocation {
 }
 
 function createClients(workload: WorkloadOptions, options: ClientsOptions): Clients {
-  const { prng, takesTurns } = options;
+  const { prng, takesTurns, moves } = options;
   const items = workload.operations;
   const replies = new Map<number, readonly AnyEventObject[]>();
   /** For each type, the position of the first item that has returned it. */
@@ -157,7 +157,8 @@ function createClients(workload: WorkloadOptions, options: ClientsOptions): Clie
         const request = createRequest(workload, item, context, prng);
         if (request === null) continue;
         const variant = findVariant(item, request);
-        return { node: nodeOf(client, options), request, operation: toOperation(request), variant };
+        const node = moves ? prng.pick(options.nodes()) : nodeOf(client, options);
+        return { node, request, operation: toOperation(request), variant };
       }
       throw new UsageError(
         `every item of "workload.operations" returns null after the reply ${JSON.stringify(context.replies.at(-1))}`,

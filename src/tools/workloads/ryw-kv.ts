@@ -134,10 +134,17 @@ class TokenClients extends RegisterClients {
   override scenario(client: number): ScenarioStep[] {
     const key = this.reserveKey();
     // The last read reaches a follower before the write does.
-    return SESSION_SCENARIO.map((kind, index) => () => ({
+    const session = SESSION_SCENARIO.map((kind, index) => () => ({
       ...this.#inSession(client, kind, key),
       changesNode: index === SESSION_SCENARIO.length - 1,
     }));
+    // A follower may wait or redirect, and may refuse for a while. But in the end, each node must serve the read.
+    const reads = this.options.nodes().map((server) => () => ({
+      ...this.#inSession(client, 'ryw_read', key),
+      variant: 'of an acknowledged write',
+      server,
+    }));
+    return [...session, ...reads];
   }
 
   #inSession(client: number, kind: string, key: number): UnaddressedCall {

@@ -66,7 +66,10 @@ export function livenessHorizon(longestDelayMs: number) {
  * The assumptions of a protocol, as each verdict repeats them.
  * @param losses a bound on lost messages that replaces the protocol's own assumption
  */
-export function describeAssumptions({ network, roles }: Assumptions, losses: number | null = null): string {
+export function describeAssumptions(
+  { network, roles, nodeCount, stickyClients }: Assumptions,
+  losses: number | null = null,
+): string {
   const lossy = network.lossy ? 'lossy' : 'not lossy';
   const links = [
     losses === null ? lossy : `lossy for at most ${counted(losses, 'message')}`,
@@ -77,7 +80,12 @@ export function describeAssumptions({ network, roles }: Assumptions, losses: num
   const { failures } = roles[0]!;
   const byRole = roles.map((role) => `${role.failures} for ${role.name}`).join(', ');
   const isUniform = roles.every((role) => role.failures === failures);
-  return `the network is ${links.join(', ')}; failures are ${isUniform ? failures : byRole}`;
+  return [
+    `the network is ${links.join(', ')}`,
+    `failures are ${isUniform ? failures : byRole}`,
+    ...(nodeCount ? [`the cluster has ${counted(nodeCount, 'node')}`] : []),
+    ...(stickyClients ? ['each client stays with one node'] : []),
+  ].join('; ');
 }
 
 /** XState does not report the transitions that a machine takes at its start, so only the chart shows these states. */
@@ -116,14 +124,23 @@ export function findOversized(
   return message === undefined ? null : describe(`the message "${message.body.type}"`);
 }
 
-/** The default size of a cluster in `sim` and `check`: the counts of the roles, or as many as the requests name. */
+/**
+ * The default size of a cluster in `sim` and `check`: the declared one, or else the counts of the roles, or as many as
+ * the requests name.
+ */
 export function countNodes(protocol: ProtocolDefinition): number {
+  if (protocol.nodeCount !== null) return protocol.nodeCount;
   return Math.max(
     countMembers(protocol.roles),
     ...listClients(protocol)
       .flat()
       .map(([node]) => Number(/^n(\d)$/.exec(node)?.[1] ?? 0)),
   );
+}
+
+/** Whether a command may add nodes by itself. The last role takes them, and if it has only one, it probably does not replicate. */
+export function takesMoreNodes({ nodeCount, roles }: Assumptions): boolean {
+  return !nodeCount && roles.at(-1)!.count > 1;
 }
 
 /** @throws UsageError if nothing would judge a run. Only `actorum node` takes such a protocol */
@@ -323,7 +340,7 @@ function refuseCall(name: string): never {
 /** The nodes have clocks of their own, so a property has none. */
 const STATE_ONLY: World = { read: (_source, name) => refuseCall(name), refuse: refuseCall };
 
-/** @throws UsageError that begins with the subject, if the call throws or returns a promise */
+/** @throws UsageError that begins with the subject, if the call throws, or returns a promise, a function or a list */
 export function callPredicate(subject: string, nodes: NodeSnapshots, call: () => unknown): boolean {
   let result: unknown;
   Object.freeze(nodes);
@@ -339,7 +356,20 @@ export function callPredicate(subject: string, nodes: NodeSnapshots, call: () =>
   }
   if (result instanceof Promise)
     throw new PredicateError(`${subject} returns a promise`, 'remove "async", and return a boolean');
+  const kind = typeof result === 'boolean' ? null : nameTruthyKind(result);
+  if (kind !== null)
+    throw new PredicateError(
+      `${subject} returns ${kind}, which always counts as true`,
+      'return a boolean, as every() and some() do',
+    );
   return Boolean(result);
+}
+
+/** The results that are true even if they are empty, or if all their items are false. */
+function nameTruthyKind(result: unknown): string | null {
+  if (typeof result === 'function') return 'a function';
+  if (Array.isArray(result)) return 'a list';
+  return result instanceof Iterator ? 'an iterator' : null;
 }
 
 /** The types of those requests whose bodies are not computed. */

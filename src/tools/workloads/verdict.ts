@@ -232,6 +232,15 @@ export class Campaign {
     );
   }
 
+  /** Whether some run has judged every claimed property. */
+  get isConclusive(): boolean {
+    return this.#judgedRuns > 0;
+  }
+
+  hasHeld(property: string): boolean {
+    return this.#held.has(property);
+  }
+
   /** What limits the verdict on all runs, and what they did not require. */
   listCaveats(): Judgement[] {
     const obstacles = [...this.#obstacles].map(([obstacle, runs]) =>
@@ -254,10 +263,11 @@ export class Campaign {
   /**
    * @param seeds such as `seeds 1 to 200`
    * @param gaps what no run has exercised
+   * @param others judgements about all runs together
    */
-  conclude(seeds: string, gaps: readonly string[] = []): Conclusion {
-    const caveats = this.listCaveats();
-    if (this.#judgedRuns > 0)
+  conclude(seeds: string, gaps: readonly string[] = [], others: readonly Judgement[] = []): Conclusion {
+    const caveats = [...this.listCaveats(), ...others];
+    if (this.isConclusive)
       return conclude([held('the runs'), ...caveats], {
         scope: `in ${counted(this.#runs, 'run')} (${seeds})`,
         gaps,

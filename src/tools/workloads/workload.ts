@@ -67,8 +67,29 @@ export type Workload = {
   readonly refusalsServe?: boolean;
   /** For a protocol with several roles: the nodes whose charts have a transition for this type of request. */
   readonly listHandlers?: (type: string) => readonly string[];
+  /** A request that the problem has, but that the load does not need. */
+  readonly optionalRequest?: OptionalRequest;
   /** What differs for users' charts and programs, if Actorum's own store offers more than the problem asks for. */
-  readonly basic?: Partial<Pick<Workload, 'replies' | 'clients' | 'check'>>;
+  readonly basic?: Partial<Pick<Workload, 'replies' | 'clients' | 'check' | 'optionalRequest'>>;
+};
+
+/** The test of a request that a node need not support. */
+export type OptionalRequest = {
+  /** The type of that request, followed by the other types that the test sends. */
+  readonly types: readonly [string, ...string[]];
+  /** Yields the requests in sequence, and gets the reply to each. */
+  play(): Generator<Exchange, void, ReplyBody>;
+};
+
+/** A request that must succeed. */
+export type Exchange = {
+  /** The number of its sender among the clients of the test. Default: 1. */
+  readonly client?: number;
+  readonly request: Request;
+  /** A condition on the reply. The text completes "the node replied …, but". */
+  readonly expected?: { readonly text: string; holds(reply: ReplyBody): boolean };
+  /** Whether the request may be repeated until the condition holds. */
+  readonly isRepeatable?: boolean;
 };
 
 /** Why a history does not tell whether an operation must wait. */
@@ -161,9 +182,12 @@ export type OpenCall = {
 
 /**
  * Creates a call of a scenario. A repeated attempt writes new values. Null if the step no longer applies. With
- * `changesNode`, the client first asks another node than the one that has served it last.
+ * `changesNode`, the client first asks another node than the one that has served it last. With `server`, that node must
+ * serve the call, unless it is away.
  */
-export type ScenarioStep = () => (UnaddressedCall & { readonly changesNode?: boolean }) | null;
+export type ScenarioStep = () =>
+  | (UnaddressedCall & { readonly changesNode?: boolean; readonly server?: string })
+  | null;
 
 /** The clients of one run, numbered from 0. Each performs one operation at a time. */
 export type Clients = {
@@ -200,6 +224,8 @@ export type ClientsOptions = {
   readonly keys?: number | undefined;
   /** A user's workload takes its operations in turn instead of at random, so that a few calls cover all of them. */
   readonly takesTurns?: boolean;
+  /** The clients of a user's workload draw a node for each operation. By default, each stays with one. */
+  readonly moves?: boolean | undefined;
   readonly settings?: Settings | undefined;
 };
 

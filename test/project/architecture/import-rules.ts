@@ -71,6 +71,7 @@ const NODE_ONLY = [
   '^src/core/trace/run-trace\\.ts$',
   '^src/core/storage/files/',
   '^src/core/replica/(open-disk|volatile-storage)\\.ts$',
+  '^src/tools/simulator/invariant-sample\\.ts$',
   '^src/server/util/(hmac|transfer-size)\\.ts$',
   '^src/server/actors/step/actor-monitor\\.ts$',
   '^src/server/actors/executor/(child-process|code-version|sandbox|spare|task-board|task-tracker|thread-clock|watchdog)\\.ts$',

@@ -1,3 +1,4 @@
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import {
   checkLostWrites,
@@ -5,6 +6,7 @@ import {
   type Json,
   type LostWritesResult,
 } from '../../../src/tools/histories/index.ts';
+import { MORE } from '../../support/more.ts';
 
 /** Records the history of a conflict store. Each operation ends before the next one begins. */
 class Story {
@@ -203,4 +205,50 @@ describe('the verdict is "unknown" when', () => {
 
 it('two writes of the same value are refused, because reads cannot distinguish them', () => {
   expect(() => vv(new Story().wrote(1).wrote(1))).toThrow('the same as in another write');
+});
+
+describe('the number of lost writes in the mode lww', () => {
+  it('includes those that a store drops because their timestamps fall or stand still', () => {
+    for (const step of [-1, 0]) {
+      const story = new Story().wrote(1, [], { ts: 100 });
+      for (let value = 2; value <= 10; value += 1)
+        story.wrote(value, [value - 1], { ts: 100 + step * value });
+      expect(lww(story.finally('n1', 1))).toMatchObject({ held: 1, covered: 0, lost: 9 });
+    }
+  });
+
+  it('is that of a plain reference on generated histories', () => {
+    const operation = fc.record({ client: fc.nat(2), isRead: fc.boolean(), ts: fc.nat(6) });
+    void fc.assert(
+      fc.property(fc.array(operation, { maxLength: 30, size: 'max' }), (operations) => {
+        // One register, in which the stored value wins a tie. Each client remembers all that it has ever seen.
+        const story = new Story();
+        const writes: { value: number; ts: number; past: number[]; wasRead: boolean }[] = [];
+        const clients = [0, 1, 2].map(() => ({ saw: [] as number[], past: [] as number[] }));
+        let stored: (typeof writes)[number] | undefined;
+        for (const { client, isRead, ts } of operations) {
+          const own = clients[client]!;
+          if (isRead && stored) {
+            story.read(stored.value);
+            stored.wasRead = true;
+            own.saw = [...own.saw, stored.value];
+            own.past = [...own.past, stored.value, ...stored.past];
+            continue;
+          }
+          const write = { value: writes.length + 1, ts, past: own.past, wasRead: false };
+          writes.push(write);
+          story.wrote(write.value, own.saw, { ts });
+          clients[client] = { saw: [write.value], past: [...own.past, write.value] };
+          if (!stored || ts > stored.ts) stored = write;
+        }
+        if (!stored) return;
+        stored.wasRead = true;
+        const isReplaced = ({ value, ts }: (typeof writes)[number]) =>
+          writes.some((one) => one.past.includes(value) && (one.ts > ts || (one.ts === ts && one.wasRead)));
+        const lost = writes.filter((write) => write !== stored && !isReplaced(write));
+        expect(lww(story.finally('n1', stored.value))).toMatchObject({ verdict: 'ok', lost: lost.length });
+      }),
+      { numRuns: 300 * MORE },
+    );
+  });
 });

@@ -3,7 +3,9 @@ import type { HistoryEvent } from '../../../src/tools/histories/index.ts';
 /** What the nemesis did, in order, as the history has it: `kill n1`, `kill-end n1`, `heal`. */
 export function faultsIn(history: readonly HistoryEvent[]): string[] {
   return history.flatMap(({ process, f, value }) =>
-    process === 'nemesis' && f !== 'checker' ? [[f, ...(value as string[])].join(' ')] : [],
+    process === 'nemesis' && f !== 'checker' && f !== 'request'
+      ? [[f, ...(value as string[])].join(' ')]
+      : [],
   );
 }
 

@@ -200,6 +200,16 @@ export type ProtocolOptions<
   /** Whether a crashed node restarts, which is the default, or stays down. With `none`, no node crashes. */
   readonly failures?: Failures;
   /**
+   * The number of nodes on which the protocol relies, over all roles. It becomes the default of all commands. Without
+   * it, some runs of `sim` have one more node than usual.
+   */
+  readonly nodeCount?: number;
+  /**
+   * If true, the protocol relies on each client of `workload.operations` using only one node. Otherwise clients change
+   * their node in some runs of `sim`. Default: false.
+   */
+  readonly stickyClients?: boolean;
+  /**
    * The number of nodes that may stay down or cut off while the service remains available, whatever their roles are.
    * Default: 0.
    */
@@ -237,6 +247,8 @@ export type ProtocolDefinition = {
   readonly workload: keyof Requests | WorkloadOptions | null;
   readonly requests: readonly (ScriptedRequest | readonly ScriptedRequest[])[];
   readonly network: NetworkAssumptions;
+  readonly nodeCount: number | null;
+  readonly stickyClients: boolean;
   readonly tolerates: Tolerance;
   readonly safetyOnly: boolean;
   readonly mayIgnoreRequests: boolean;
@@ -264,6 +276,8 @@ const OPTION_NAMES = [
   'requests',
   'network',
   'failures',
+  'nodeCount',
+  'stickyClients',
   'tolerates',
   'safetyOnly',
   'mayIgnoreRequests',
@@ -327,6 +341,7 @@ export function protocol<
     workload,
     requests,
     network,
+    ...readClusterAssumptions(given),
     ...claims,
     assuming,
     within,
@@ -334,6 +349,24 @@ export function protocol<
     createActor,
     childActions: { spawnChild, stopChild },
   };
+}
+
+type ClusterAssumptions = Pick<ProtocolDefinition, 'nodeCount' | 'stickyClients'>;
+
+function readClusterAssumptions({
+  nodeCount = null,
+  stickyClients = false,
+  workload,
+}: Partial<ProtocolDefinition>): ClusterAssumptions {
+  if (nodeCount !== null && !(Number.isInteger(nodeCount) && nodeCount >= 1))
+    throwInvalidOption('nodeCount', `a whole number from 1, not ${JSON.stringify(nodeCount)}`);
+  if (typeof stickyClients !== 'boolean') throwInvalidOption('stickyClients', 'true or false');
+  if (stickyClients && (typeof workload !== 'object' || workload === null))
+    throw new UsageError(
+      'protocol() has "stickyClients", but no "workload.operations"',
+      'leave it out, because a named workload and "requests" choose the nodes themselves',
+    );
+  return { nodeCount, stickyClients };
 }
 
 type Claims = Pick<ProtocolDefinition, 'tolerates' | 'safetyOnly' | 'mayIgnoreRequests'>;

@@ -9,16 +9,19 @@ import {
   countNodes,
   requireWorkloadOrProperties,
 } from '../../workloads/user-protocol.ts';
+import type { Judgement } from '../../workloads/verdict.ts';
 import type { Progress, SearchOptions } from '../result.ts';
 import { Budget, COSTS } from './budget.ts';
 import { MAX_DRAWS } from './choices.ts';
+import { judgeCirculation } from './circulation.ts';
 import { Constraint } from './constraint.ts';
 import { type Counterexample, followSteps, type ProtocolStep } from './counterexample.ts';
 import { Exploration } from './exploration.ts';
 import { suggestBound } from './growth.ts';
 import { type ExplorationLimits, ProtocolModel, type SearchStage } from './model.ts';
-import { createCluster, type InternedMessage, nameOfProcess } from './processes.ts';
+import { createCluster, type InternedMessage, nameOfProcess, rootOf } from './processes.ts';
 import { CutOff, Nondeterminism, Reactions } from './reactions.ts';
+import { judgeVacuity } from './vacuity.ts';
 
 /** The bounds of a search through a user's protocol. */
 export type ProtocolBounds = {
@@ -52,6 +55,12 @@ export type ProtocolCheckOptions = ProtocolBounds &
      * @internal
      */
     readonly createStage?: (reactions: Reactions) => SearchStage;
+    /**
+     * Whether to look for invariants that cannot fail. Only the command does, because a test may use an invariant to
+     * collect the reachable states.
+     * @internal
+     */
+    readonly testsInvariants?: boolean;
   };
 
 export type CheckConclusion =
@@ -76,6 +85,8 @@ export class ProtocolCheck {
   exploration: Exploration;
   /** Why the search was repeated with room for more copies. */
   #overflow: CutOff | null = null;
+  #traffic: readonly Judgement[] = [];
+  #vacuous: readonly Judgement[] | undefined;
 
   constructor(definition: ProtocolDefinition, options: ProtocolCheckOptions) {
     const nodes = nameNodes(options.nodes ?? countNodes(definition));
@@ -134,6 +145,28 @@ export class ProtocolCheck {
     ];
   }
 
+  /** After a search without a violation: a message that circulates for ever, if there is one. */
+  get traffic(): readonly Judgement[] {
+    return this.#traffic;
+  }
+
+  /** After a search without a violation: the invariants that seem unable to fail. */
+  get vacuousInvariants(): readonly Judgement[] {
+    if (!this.options.testsInvariants) return [];
+    const { cluster, states } = this.reactions;
+    const listSnapshots = (node: number) =>
+      states
+        .values()
+        .filter(({ process, snapshots }) => process === node && snapshots.size > 0)
+        .map(rootOf)
+        .toArray();
+    this.#vacuous ??= judgeVacuity(
+      cluster.protocol,
+      new Map(cluster.nodes.map((name, node) => [name, listSnapshots(node)])),
+    );
+    return this.#vacuous;
+  }
+
   get progress(): Progress {
     return this.exploration.progress;
   }
@@ -175,6 +208,7 @@ export class ProtocolCheck {
         'draw fewer in one step; in place of a loop of attempts, choose among the allowed items',
       );
     }
+    this.#traffic = judgeCirculation(this.reactions, this.exploration.workloadChecker);
     const [never] = this.exploration.safety.unmet;
     if (never === undefined) return { type: 'holds' };
     const isPartial = this.sampledValues.length > 0 || this.reachedBounds.length > 0;

@@ -20,6 +20,8 @@ type Step = {
  * because a bound or the clock of a synchronous network may still forbid it.
  */
 export class SearchCoverage {
+  /** Whether the nodes of a run without faults were still replying to each other when time had to pass. */
+  hasLongExchange = false;
   readonly #charts: Charts;
   /** The transitions of the search itself, after which it has checked the invariants. */
   readonly #searched = new Set<ChartTransition>();
@@ -52,6 +54,10 @@ export class SearchCoverage {
     for (const transition of other.#searched) this.#searched.add(transition);
     for (const transition of other.#simulated) this.#simulated.add(transition);
     for (const type of other.#firedEvents) this.#firedEvents.add(type);
+  }
+
+  get hasFiredTimer(): boolean {
+    return this.#firedEvents.size > 0;
   }
 
   /** Whether a timer was running at a process that had no timeouts left. */

@@ -34,6 +34,9 @@ type Goal = {
   readonly passed: Set<string>;
 };
 
+const LATE_TIMERS =
+  'In the run without faults, a timer is slightly late if the same timer of another node is due soon after it, so both nodes act at once. To break that symmetry, use random delays, or ones that differ by a third or more.';
+
 /** The maximum length of a run. It is limited because restoring a node's state may need a replay of all its steps. */
 const MAX_RUN_LENGTH = 2000;
 /** Timers without a bound probably reach every bound on copies, so such a search is repeated only while it is small. */
@@ -324,11 +327,18 @@ export class Exploration {
     this.#budget.spend(COSTS.move);
     if (property === this.workloadChecker.settling)
       return this.workloadChecker.readFinally(this.model, locals, history, passed);
-    const run = new FaultFreeRun(this.model, property, locals, this.#needsHistory(goal) ? history : null);
+    const createRun = () =>
+      new FaultFreeRun(this.model, property, locals, this.#needsHistory(goal) ? history : null);
+    const run = createRun();
     if (!run.holds) this.exercised.add(property);
     const miss = run.simulate(passed);
     if (!run.hasLeft || (property.kind === 'eventually' && run.lastHeld >= 0)) this.decided.add(property);
-    return miss && { property: run.error ?? property.name, miss };
+    if (miss !== null) return { property: run.error ?? property.name, miss };
+    if (!run.hasMetCloseTimers || this.model.reactions.cluster.protocol.network.synchronous) return null;
+    const late = createRun();
+    late.hasLateTimers = true;
+    const lateMiss = late.simulate(passed);
+    return lateMiss && { property: late.error ?? property.name, miss: lateMiss, explanation: LATE_TIMERS };
   }
 
   #explainMissedGoal(path: SearchPath, goal: Goal): Finding {

@@ -58,6 +58,10 @@ const MAX_ELAPSED_MS = 365 * 86_400_000;
 /** The number of deliveries after which time advances, even if the nodes keep replying to each other. */
 const MAX_DELIVERIES = 200;
 const BUSY_ROUND_MS = 200;
+/** Messages circulate if they outlast so many times those deliveries. */
+const CIRCULATING_ROUNDS = 5;
+/** A late timer is late by less than this share of the wait for it. */
+const MAX_LATENESS = 1 / 3;
 const MAX_IN_FLIGHT = 10_000;
 /** The number of distinct random values. It is small, so that runs can reuse cached steps. */
 const RANDOM_VALUES = 32;
@@ -75,6 +79,10 @@ export class FaultFreeRun {
   hasJoinedPassed = false;
   /** Whether the run has left the protocol's assumption. Nothing that follows counts against it. */
   hasLeft = false;
+  /** Whether a timer waits for the same timer of other nodes, if that is due a little later. They then act together. */
+  hasLateTimers = false;
+  /** Whether that has made a difference, or would have. */
+  hasMetCloseTimers = false;
   readonly #model: ProtocolModel;
   readonly #goal: ProtocolProperty;
   readonly #states: ProcessState[];
@@ -145,6 +153,21 @@ export class FaultFreeRun {
       for (const { client, node, request, reply } of this.history.calls)
         this.#noteCall({ client, node, request }).reply = reply ?? undefined;
     this.#evaluate();
+  }
+
+  /** A run from the start of the cluster; null if a chart fails there. */
+  static fromStart(reactions: Reactions, goal: ProtocolProperty): FaultFreeRun | null {
+    const model = new ProtocolModel(reactions, {
+      ...UNLIMITED,
+      crashes: 0,
+      timeouts: 0,
+      restarts: 'at once',
+    });
+    const { world, starts } = model.listBeginnings().next().value as Beginning;
+    if (starts.some(({ effect }) => effect?.error)) return null;
+    const sent = starts.flatMap(({ reaction }) => reaction?.sent ?? []);
+    const run = new FaultFreeRun(model, goal, world.locals, world.shared.history);
+    return run.keep(sent.filter((message) => model.mayLose(message)));
   }
 
   /** Whether the goal holds now. */
@@ -279,6 +302,12 @@ export class FaultFreeRun {
     }
   }
 
+  /** Delivers messages for long, while no timer fires. @returns the types of those that are then still in flight */
+  listCirculating(): string[] {
+    for (let round = 0; round < CIRCULATING_ROUNDS; round += 1) this.#deliverMessages();
+    return this.#messages.flatMap((message) => (message.type === 'message' ? message.body.type : []));
+  }
+
   /** Adds messages that arrive although they might have been lost. */
   keep(messages: readonly InternedMessage[]): this {
     this.#messages.unshift(...messages);
@@ -349,7 +378,7 @@ export class FaultFreeRun {
   }
 
   #describeSituation(): string {
-    const parts: (number | string)[] = [this.history.id, ...this.down];
+    const parts: (number | string)[] = [this.history.id, Number(this.hasLateTimers), ...this.down];
     for (const [process, own] of this.#timers.entries()) {
       parts.push(this.#states[process]!.id, own.size);
       for (const [name, dueMs] of own) parts.push(name, dueMs - this.#nowMs);
@@ -366,6 +395,7 @@ export class FaultFreeRun {
         throw new CutOff(`the message "${message.body.type}" keeps multiplying in a run without faults`);
       if (!this.down.includes(message.dest)) this.#step(this.#model.indexOf(message.dest), message);
     }
+    this.#model.reactions.coverage.hasLongExchange = true;
   }
 
   /** Advances to the next due time. Nodes whose timers are due together all act before a message arrives. */
@@ -373,11 +403,26 @@ export class FaultFreeRun {
     const dueTimes = this.#timers.flatMap((own) => [...own.values()]);
     for (const dueMs of dueTimes) this.#longestDelayMs = Math.max(this.#longestDelayMs, dueMs - this.#nowMs);
     if (this.#messages.length > 0) dueTimes.push(this.#nowMs + BUSY_ROUND_MS);
-    this.#nowMs = min(dueTimes) ?? this.#nowMs;
+    const firstMs = min(dueTimes) ?? this.#nowMs;
+    const lateMs = this.#findLateMs(firstMs);
+    this.hasMetCloseTimers ||= lateMs > firstMs;
+    this.#nowMs = this.hasLateTimers ? lateMs : firstMs;
     for (const [process, own] of this.#timers.entries()) {
       for (const name of [...own.keys()])
-        if (own.get(name) === this.#nowMs) this.#step(process, this.#model.reactions.timer(name));
+        if (own.get(name)! <= this.#nowMs) this.#step(process, this.#model.reactions.timer(name));
     }
+  }
+
+  /** Until when the next timer can wait for its counterparts. No other timer is overtaken, so a heartbeat precedes its timeout. */
+  #findLateMs(firstMs: number): number {
+    if (!Number.isFinite(firstMs)) return firstMs;
+    const limitMs = firstMs + MAX_LATENESS * (firstMs - this.#nowMs);
+    const close: [name: string, dueMs: number][] = [];
+    for (const own of this.#timers) for (const timer of own) if (timer[1] < limitMs) close.push(timer);
+    if (close.length < 2) return firstMs;
+    const [name] = close.find(([, dueMs]) => dueMs === firstMs) ?? [];
+    const otherMs = min(close, (timer) => (timer[0] === name ? undefined : timer[1])) ?? limitMs;
+    return Math.max(firstMs, ...close.map(([, dueMs]) => dueMs).filter((dueMs) => dueMs < otherMs));
   }
 
   #step(process: number, input: Input): void {
@@ -476,14 +521,9 @@ export function findTransientGoals(
 
 export function isTransient(reactions: Reactions, goal: ProtocolProperty): boolean {
   if (goal.kind !== 'eventually') return false;
-  const model = new ProtocolModel(reactions, { ...UNLIMITED, crashes: 0, timeouts: 0, restarts: 'at once' });
-  const { world, starts } = model.listBeginnings().next().value as Beginning;
-  if (starts.some(({ effect }) => effect?.error)) return false;
-  const lasting = { ...goal, kind: 'eventuallyAlways' } as ProtocolProperty;
-  const run = new FaultFreeRun(model, lasting, world.locals, world.shared.history);
-  if (run.holds) return false;
-  const sent = starts.flatMap(({ reaction }) => reaction?.sent ?? []);
-  const miss = run.keep(sent.filter((message) => model.mayLose(message))).simulate();
+  const run = FaultFreeRun.fromStart(reactions, { ...goal, kind: 'eventuallyAlways' } as ProtocolProperty);
+  if (run === null || run.holds) return false;
+  const miss = run.simulate();
   if (miss === null || run.lastHeld < 0 || run.holds) return false;
   return run.lastHeld < (miss.loopStart ?? miss.steps.length / 2);
 }

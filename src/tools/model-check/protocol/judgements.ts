@@ -11,6 +11,9 @@ import { isLiveness, listTransient, type ProtocolProperty } from '../../workload
 import { held, type Judgement, limited, unjudged } from '../../workloads/verdict.ts';
 import type { ProtocolCheck } from './check.ts';
 
+const INSTANT_MESSAGES =
+  'runs in which a message takes time, because "synchronous" assumes that it takes none';
+
 /** What a complete search without a violation has judged, and what has kept it from looking further. */
 export function judgeSearch(check: ProtocolCheck): Judgement[] {
   const { protocol } = check.reactions.cluster;
@@ -33,6 +36,9 @@ export function judgeSearch(check: ProtocolCheck): Judgement[] {
     ...(unchecked === null
       ? ([RECOVERY_RULE, TOLERANCE_RULE] as const).flatMap((one) => judgeProgress(check, one))
       : []),
+    ...check.traffic,
+    ...check.vacuousInvariants,
+    ...limit(protocol.network.synchronous, 'assumption', INSTANT_MESSAGES),
     ...limit(constraint?.hasReached('within'), 'bound', 'the states beyond "within"'),
     ...limit(hasLeft, 'assumption', 'the states after "assuming" became false'),
     ...listUnfired(check).map((text) => limited('the search', 'bound', text)),

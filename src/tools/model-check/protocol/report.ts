@@ -76,7 +76,11 @@ export function summarize(check: ProtocolCheck, conclusion: CheckConclusion): Pr
     ...(constraint && { reachedConstraint: constraint.wasReached || constraint.hasCutFaultFreeRun }),
   } as const;
   if (conclusion.type === 'holds') {
-    const unexercised = [...findVacuous(check).keys(), ...listGaps(check)];
+    const unexercised = [
+      ...findVacuous(check).keys(),
+      ...check.vacuousInvariants.map(({ property }) => property),
+      ...listGaps(check),
+    ];
     return {
       ...result,
       ...(valid === 'unknown' && { reason: headlines.at(-1)!.text }),
@@ -133,7 +137,12 @@ function judge(check: ProtocolCheck, conclusion: CheckConclusion): Judgement[] {
 
 /** The verdict, with all that the search has left out. */
 export function concludeCheck(check: ProtocolCheck, conclusion: CheckConclusion): Conclusion {
-  return conclude(judge(check, conclusion), { gaps: conclusion.type === 'holds' ? listGaps(check) : [] });
+  const gaps = conclusion.type === 'holds' ? listGaps(check) : [];
+  return conclude(judge(check, conclusion), { bounds: describeSize(check), gaps });
+}
+
+function describeSize({ reactions }: ProtocolCheck): string {
+  return `on ${counted(reactions.cluster.nodes.length, 'node')}`;
 }
 
 /** The round with the most to say. A round with few timeouts may have served no request. */
@@ -141,6 +150,9 @@ export function findDecisiveRound({ rounds }: RoundsResult): Round {
   const passed = rounds.findLast(({ check, conclusion }) => concludeCheck(check, conclusion).valid === true);
   return passed ?? rounds.at(-1)!;
 }
+
+const NO_TIMER =
+  'no round in which a timer fires has ended; raise --seconds or --max-states, or use fewer requests';
 
 /** The verdict of a check in rounds. A pass names the largest bounds that the rounds have covered. */
 export function concludeRounds(result: RoundsResult): Conclusion {
@@ -152,7 +164,11 @@ export function concludeRounds(result: RoundsResult): Conclusion {
     const text = `the runs with ${describeRound(first)}, because that round did not end`;
     judgements.push(limited('the search', 'bound', text));
   }
-  const bounds = `with ${result.rounds.map((one) => describeRound(one.bounds)).join(', and with ')}`;
+  const { hasFiredTimer, hasReachedTimeouts } = check.reactions.coverage;
+  if (hasReachedTimeouts && !hasFiredTimer && result.unfinished.some(({ timeouts }) => timeouts !== 0))
+    judgements.push(unjudged('the search', 'bound', NO_TIMER));
+  const rounds = result.rounds.map((one) => describeRound(one.bounds)).join(', and with ');
+  const bounds = `with ${rounds}, ${describeSize(check)}`;
   return conclude(judgements, { bounds, gaps: listGaps(check, result.variesCrashes) });
 }
 
@@ -277,7 +293,12 @@ function formatProperties(check: ProtocolCheck, judgements: readonly Judgement[]
   const isUnjudged = (name: string) =>
     judgements.some((one) => one.property === name && one.status === 'unjudged');
   const rows = [...properties, { kind: 'always', name: 'no node fails' }].map(({ kind, name }) => ({
-    kind: vacuous.has(name) ? 'not exercised' : isUnjudged(name) ? 'not checked' : kind,
+    kind:
+      vacuous.has(name) || check.vacuousInvariants.some(({ property }) => property === name)
+        ? 'not exercised'
+        : isUnjudged(name)
+          ? 'not checked'
+          : kind,
     name,
   }));
   const width = Math.max('eventually'.length, ...rows.map(({ kind }) => kind.length));

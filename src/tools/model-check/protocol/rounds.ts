@@ -4,7 +4,12 @@ import { counted } from '../../../core/util/format.ts';
 import { countNodes } from '../../workloads/user-protocol.ts';
 import type { Progress } from '../result.ts';
 import { MEMORY_IS_FULL } from './budget.ts';
-import { type CheckConclusion, type ProtocolBounds, ProtocolCheck } from './check.ts';
+import {
+  type CheckConclusion,
+  type ProtocolBounds,
+  ProtocolCheck,
+  type ProtocolCheckOptions,
+} from './check.ts';
 
 /**
  * Checks a protocol in rounds, each with more timeouts or crashes, until the time is over (Musuvathi and Qadeer,
@@ -40,7 +45,7 @@ export type Round = {
 
 export type RoundsOptions = {
   /** The same for all rounds. */
-  readonly fixed?: ProtocolBounds;
+  readonly fixed?: ProtocolBounds & Pick<ProtocolCheckOptions, 'testsInvariants'>;
   /** For each round. */
   readonly maxStates?: number;
   readonly timeMs: number;

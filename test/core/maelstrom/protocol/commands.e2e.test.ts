@@ -197,7 +197,7 @@ describe('a small chart', () => {
     const file = saveChart(
       'deadline',
       'after: { 100: {}, 1000: {} }',
-      "properties: [always('anything', () => true)]",
+      "properties: [always('nobody is down', (_, { down }) => down.length < 3)]",
     );
     expect(await check(`${file} --timeouts 1`)).toMatchObject({
       status: 0,

@@ -60,7 +60,7 @@ describe('the rounds', () => {
   it('cover a small protocol completely', () => {
     expect(runRounds(ticker(3, {}))).toMatchObject({
       names: ['0/0', '1/0', '0/1', '1/1', '2/0', '2/1', 'any/0', 'any/1'],
-      line: 'OK: all properties hold with any number of timeouts and 1 crash',
+      line: 'OK: all properties hold with any number of timeouts and 1 crash, on 3 nodes',
     });
   });
 
@@ -98,7 +98,7 @@ describe('the rounds', () => {
 
   it('end in time if a value keeps growing, and the verdict names what they have covered', () => {
     const { line, unchecked, nowMs } = runRounds(ticker(Number.POSITIVE_INFINITY, {}), isUnbounded);
-    expect(line).toMatch(/^OK: no violation found with 2 timeouts and 1 crash;/);
+    expect(line).toMatch(/^OK: no violation found with 2 timeouts and 1 crash, on 3 nodes;/);
     expect(unchecked).toContain(
       'the runs with any number of timeouts and 0 crashes, because that round did not end',
     );

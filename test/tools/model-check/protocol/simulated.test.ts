@@ -42,7 +42,11 @@ function simulate({ definition, bounds }: ReturnType<typeof generateProtocol>, s
     wereDown = down.length;
     return crashes <= bounds.crashes && views.push(view) < MAX_STEPS;
   });
-  const drawn = drawProtocolOptions(seed, { ...summarizeProtocol(definition), nodes: bounds.nodes });
+  const drawn = drawProtocolOptions(seed, {
+    ...summarizeProtocol(definition),
+    nodes: bounds.nodes,
+    nodeCount: bounds.nodes,
+  });
   const nemesis = FAULTS.filter(
     (fault, index) => (seed >> index) % 2 === 1 && findBrokenAssumption(definition, fault) === null,
   );
