@@ -6,7 +6,7 @@ import type { ActorFilter, FoundActor, ListOptions, Page } from '../actors/actor
 import type { ActorType } from '../actors/model/actor-types.ts';
 import { type Caller, showListed } from '../http/disclosure.ts';
 import { malformed, partlyUnavailable, unavailable } from '../util/http-error.ts';
-import { type FieldCondition, matchesField } from '../wire/index-entries.ts';
+import { createFieldTest, type FieldCondition } from '../wire/index-entries.ts';
 import { timeField } from '../wire/stored-actors.ts';
 import type { TimeTest } from './actor-filters.ts';
 
@@ -126,11 +126,12 @@ async function* scan(selection: Selection, options: ListOptions): AsyncGenerator
   const { where, beforeMs = Number.POSITIVE_INFINITY } = selection.filter;
   const filter =
     where === undefined ? selection.filter : { ...selection.filter, where: await order(selection) };
+  const fieldTests = (where ?? []).map(createFieldTest);
   const matches = (found: FoundActor | null): found is FoundActor =>
     found !== null &&
     (found.actor.since ?? 0) <= beforeMs &&
     selection.timeTests.every((test) => test(found.actor.since ?? 0)) &&
-    (where ?? []).every((condition) => matchesField(found.actor.fields, condition));
+    fieldTests.every((test) => test(found.actor.fields));
   // With `beforeMs`, a cursor must have the form `TIME/ID`. A `where` lookup is sorted by id, so add a dummy time.
   const agePrefix = where !== undefined && Number.isFinite(beforeMs) ? `${timeField(0)}/` : '';
   let after = options.after?.slice(agePrefix.length) ?? null;

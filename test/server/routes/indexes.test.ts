@@ -255,3 +255,29 @@ it.each([
     text,
   );
 });
+
+it('finds a moment as a Date and as an Instant, and a zoned time under each name of its zone', async () => {
+  const nodes = await ownNodes(account(OWNER));
+  const times = [0n, 100_000_000n, 120_000_000n, 123_000_000n, 123_400_000n, 10n ** 21n].flatMap((ns) => {
+    const instant = new Temporal.Instant(ns);
+    return ns % 1_000_000n === 0n ? [instant, new Date(instant.epochMilliseconds)] : [instant];
+  });
+  const zoned = ['Asia/Kolkata', 'Asia/Calcutta', 'Asia/Colombo', '+05:30', 'UTC', 'Etc/UTC', 'GMT']
+    .map((zone) => new Temporal.ZonedDateTime(0n, zone))
+    .flatMap((time) => [time, time.withCalendar('hebrew')]);
+  const values = [...times, ...zoned];
+  const normalize = (time: (typeof values)[number]) =>
+    time instanceof Date ? time.toTemporalInstant() : time;
+  const idOf = (position: number) => String(100 + position);
+  await Promise.all(values.map((owner, position) => set(nodes, idOf(position), { owner })));
+  for (const asked of values) {
+    const wanted = normalize(asked);
+    const expected = values
+      .map(normalize)
+      .flatMap((time, at) =>
+        time.constructor === wanted.constructor && time.equals(String(wanted)) ? idOf(at) : [],
+      );
+    const found = await nodes.client.actors('account', { where: { owner: asked } });
+    expect(idsOf({ items: [...found] }), String(wanted)).toEqual(expected);
+  }
+});

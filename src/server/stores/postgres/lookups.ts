@@ -12,7 +12,7 @@ import { requireFilled, selectCurrentFields } from '../../actors/model/indexes.t
 import { nameOf, splitName } from '../../actors/model/record.ts';
 import type { ActorSummary } from '../../wire/actor-changes.ts';
 import { decodeListing, type EncodedListing } from '../../wire/actor-encoding.ts';
-import { type FieldCondition, fieldPrefix } from '../../wire/index-entries.ts';
+import { type FieldCondition, listFieldPrefixes } from '../../wire/index-entries.ts';
 import { type ActorColumns, decodeRowColumns, fromText, toText } from './rows.ts';
 import { selectTexts, TEXT_BYTES } from './schema.ts';
 
@@ -73,8 +73,8 @@ export async function lookUp(
   expected: readonly Group[],
 ): ReturnType<ActorService['list']> {
   const prefix = nameOf(type.name, '');
-  const field = fieldPrefix(prefix, filter.where[0]!);
-  const prefixes = expected.map(({ summary }) => field + summary);
+  const fields = listFieldPrefixes(prefix, filter.where[0]!);
+  const prefixes = fields.flatMap((field) => expected.map(({ summary }) => field + summary));
   const rows = await query<Row>(LOOKUP, toText(prefix), prefixes, toText(after ?? ''), limit + 1, withRows);
   const groups = (rows[0]?.groups ?? []).map(decodeGroup);
   const names = filter.where.map(({ name }) => name);

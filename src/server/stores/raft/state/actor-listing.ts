@@ -4,7 +4,7 @@ import type { Sliced } from '../../../../core/util/sliced.ts';
 import { sortedMap } from '../../../../core/util/sorted-map.ts';
 import { fromSortable, toSortable } from '../../../util/sortable.ts';
 import type { ActorSummary } from '../../../wire/actor-changes.ts';
-import { type FieldCondition, fieldPrefix } from '../../../wire/index-entries.ts';
+import { type FieldCondition, listFieldPrefixes } from '../../../wire/index-entries.ts';
 import { type StoredActor, TIME_DIGITS } from '../../../wire/stored-actors.ts';
 import {
   ACTORS_PREFIX,
@@ -75,8 +75,8 @@ export class ActorListing {
     after: string | null,
     limit: number,
   ): Sliced<string[]> {
-    const prefix = FIELDS_PREFIX + fieldPrefix(type, condition);
-    const prefixes = groups.map(({ key }) => `${prefix}${key}/`);
+    const fields = listFieldPrefixes(type, condition);
+    const prefixes = fields.flatMap((field) => groups.map(({ key }) => `${FIELDS_PREFIX}${field}${key}/`));
     return this.#listSuffixes(prefixes, after, limit);
   }
 
