@@ -1,6 +1,6 @@
 import * as v from 'valibot';
 import { fromJson } from '../../../../machines/parse-json.ts';
-import { createChecker, fields } from '../../../client/argument-checks.ts';
+import { createChecker, fields, rule } from '../../../client/argument-checks.ts';
 import { NAME } from '../../../client/signatures.ts';
 import { DetailedSnapshot, type SentExplanation, type SentSnapshot } from '../../../client/snapshots.ts';
 import type { MachineOf, Machines } from '../../../client/wire/machine-types.ts';
@@ -77,19 +77,24 @@ export type TestNode<A extends Machines = Machines> = Omit<EmbeddedNode<A>, 'url
 const PROMISE_WAIT_MS = 1000;
 
 /** The values of these options are checked where they are parsed. */
-const optionsNamed = (...names: string[]) =>
-  v.object({ options: fields(v.entriesFromList(names, v.optional(v.unknown()))) });
+const optionsNamed = (...names: string[]) => v.entriesFromList(names, v.optional(v.unknown()));
+const WAIT = rule('a number of milliseconds from 0', (ms: number) => Number.isFinite(ms) && ms >= 0);
 const checkArguments = createChecker({
-  startTestNode: optionsNamed('actors', 'now', 'promiseWaitMs', ...SHARED),
-  restart: optionsNamed('outage', 'actors'),
+  startTestNode: v.object({
+    options: fields({
+      ...optionsNamed('actors', 'now'),
+      promiseWaitMs: v.optional(WAIT),
+      ...optionsNamed(...SHARED),
+    }),
+  }),
+  restart: v.object({ options: fields(optionsNamed('outage', 'actors')) }),
   get: v.object({ type: NAME, id: NAME }),
 });
 
 /** @see startTestNode */
 export async function openTestNode(given: TestNodeOptions, time: VirtualTime): Promise<TestNode> {
   checkArguments('startTestNode', { options: given });
-  const { actors, now: _, promiseWaitMs = PROMISE_WAIT_MS, ...shared } = given;
-  const waitMs = parseDuration(promiseWaitMs, 'promiseWaitMs');
+  const { actors, now: _, promiseWaitMs: waitMs = PROMISE_WAIT_MS, ...shared } = given;
   const options = await explainUsageErrors(async () => checkOptions(shared) as RaftOptions);
   const log = createLogger(options.logLevel);
   const node = new VirtualNode(time, options, log);

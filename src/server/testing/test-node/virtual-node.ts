@@ -4,7 +4,6 @@ import { sleepReally } from '../../../core/platform/real-time.ts';
 import type { OpenedDisk } from '../../../core/replica/replica.ts';
 import { Prng } from '../../../core/util/prng.ts';
 import { runToEnd } from '../../../core/util/sliced.ts';
-import type { OpenWorld } from '../../../tools/model-test/async-world.ts';
 import { PLAIN, SimulatedDrive } from '../../../tools/simulator/drive.ts';
 import { Executor, type Launch } from '../../actors/executor/executor.ts';
 import { launchInProcess } from '../../actors/executor/in-process.ts';
@@ -19,7 +18,7 @@ import type { RaftOptions } from '../../options/serve-options.ts';
 import { logNotice } from '../../start/log-notice.ts';
 import { NetworkNode } from '../../stores/raft/network-node.ts';
 import { NO_PEERS } from '../../transport/peer-transport.ts';
-import { findOrigin, openMachineClock } from './test-clock.ts';
+import { MachineClock, type OpenClock } from './test-clock.ts';
 import type { VirtualTime } from './virtual-time.ts';
 
 /** A single node has no use for heartbeats, and each costs time. */
@@ -34,12 +33,12 @@ export class VirtualNode {
   readonly #time: VirtualTime;
   readonly #options: RaftOptions;
   readonly #log: Logger;
-  readonly #originMs: number;
+  readonly #machineClock: MachineClock;
   readonly #drive: SimulatedDrive<unknown>;
   /** The ids of the running promises that `awaitPromises` has not given up on. */
   readonly #promises = new Set<number>();
   #promiseEnd = new AbortController();
-  #clock: OpenWorld | undefined;
+  #clock: OpenClock | undefined;
   #started: Started | undefined;
   #starts = 0;
 
@@ -47,7 +46,7 @@ export class VirtualNode {
     this.#time = time;
     this.#options = options;
     this.#log = log;
-    this.#originMs = findOrigin(time.nowMs());
+    this.#machineClock = new MachineClock(time.nowMs);
     this.#drive = new SimulatedDrive<unknown>(new Prng(0), PLAIN, time.defer);
   }
 
@@ -151,7 +150,7 @@ export class VirtualNode {
   #createExecutor(types: ActorTypes): Executor {
     const { nowMs, defer } = this.#time;
     const ports = { timers: this.#time.createTimers(), defer };
-    const clock = openMachineClock(nowMs, this.#originMs);
+    const clock = this.#machineClock.open();
     this.#clock = clock;
     const launch = launchInProcess({
       ...ports,
@@ -159,7 +158,8 @@ export class VirtualNode {
       sandbox: {
         ...NO_SANDBOX,
         isolate: AsyncLocalStorage.snapshot(),
-        as: (_task, call) => clock.run(call),
+        // The task of an invocation has the id 0.
+        as: (task, call) => clock.run(task.id !== 0, call),
       },
       onError: this.#options.onError,
       calls: createServerCalls(types),

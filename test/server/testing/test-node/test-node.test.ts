@@ -1,4 +1,5 @@
 import { readFile } from 'node:fs/promises';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { assign, createMachine, fromPromise, sendTo, setup } from 'xstate';
 import type { Machines } from '../../../../src/client/wire/machine-types.ts';
@@ -91,6 +92,37 @@ describe('the clock of a test node', () => {
     await node.advance('2 days');
     expect(await node.get('job', 'a')).toBeUndefined();
   });
+
+  it.each([
+    ['performance.now', () => performance.now(), sleep],
+    ['Date.now', () => Date.now(), (ms: number) => new Promise((done) => setTimeout(done, ms))],
+  ])('lets promises pace themselves with %s', async (_name, read, wait) => {
+    const times: number[] = [];
+    const job = createJob(async (_key, signal) => {
+      while (read() < (times.at(-1) ?? 0) + 20 && !signal.aborted) await wait(5);
+      times.push(read());
+    });
+    const node = await start({ actors: { job }, promiseWaitMs: 100_000 });
+    for (const id of ['a', 'b', 'c']) await node.create('job', id);
+    await node.advance('1 day');
+    await node.create('job', 'd');
+    await node.advance(0);
+    expect([times.length, times[3]! - times[0]!, node.now()]).toEqual([4, DAY_MS, START_MS + DAY_MS]);
+  });
+
+  it('stands still for a promise that reads it only after a timer', async () => {
+    const times: number[] = [];
+    const job = createJob(() => sleep(5).then(() => times.push(Date.now())));
+    const node = await start({ actors: { job }, promiseWaitMs: 100_000 });
+    await node.create('job', 'a');
+    await node.advance(0);
+    expect(times).toEqual([START_MS]);
+  });
+
+  it('takes only a number as promiseWaitMs', () =>
+    expect(start({ actors: {}, promiseWaitMs: '1s' as never })).rejects.toThrow(
+      'options.promiseWaitMs is "1s"; it must be a number of milliseconds',
+    ));
 
   it('advances to the timeout of a promise that never ends', async () => {
     const job = createJob(() => new Promise(() => {}), { timeoutMs: 10_000 });
