@@ -19,6 +19,7 @@ import {
   takenIn,
   unregister,
 } from './actors.ts';
+import { findActionDelayError } from './delays.ts';
 import { type ChartTransition, transitionOf } from './outline.ts';
 
 /** What a `Host` does with the timers, invocations, actions and events of its actors. */
@@ -158,6 +159,10 @@ export class Host {
       policy.onEmit(actor, event);
       emit(event);
     };
-    interceptActions(actor, (action, execute) => policy.runAction(actor, action, execute));
+    interceptActions(actor, (action, execute) => {
+      const error = findActionDelayError(action);
+      if (error !== null) throw error;
+      policy.runAction(actor, action, execute);
+    });
   }
 }

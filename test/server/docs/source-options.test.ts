@@ -50,3 +50,14 @@ it("the guide's exports run two at a time for each tenant", async () => {
   await node.advance('1 minute');
   expect(hosts).toEqual(['large', 'large', 'small']);
 });
+
+it("the guide's digest waits for the next morning in its zone, also when the clocks change", async () => {
+  const node = await serve('Wait until a local time', 'digest', async () => new Response());
+  const evening = Temporal.ZonedDateTime.from('2100-03-27T22:00[Europe/Berlin]');
+  await node.advance(evening.epochMilliseconds - node.now());
+  await node.create('digest', 'd', { input: { timeZone: 'Europe/Berlin' } });
+  await node.advance(9 * 3_600_000 - 1);
+  expect((await node.get('digest', 'd'))?.value).toBe('waiting');
+  await node.advance(1);
+  expect((await node.get('digest', 'd'))?.value).toBe('due');
+});

@@ -12,6 +12,7 @@ import {
   type DefinedSource,
   describeSource,
   type SlotRequest,
+  WrongDelayType,
 } from '../model/sources.ts';
 import { describeError } from '../model/values.ts';
 import * as xstate from '../model/xstate.ts';
@@ -348,6 +349,10 @@ export class Attempts {
       const compute = () => computeNamedDelayMs(source, error, number);
       return types.environment.runStep(wallMs(), () => `${child.key} ${number}`, compute);
     } catch (problem) {
+      if (problem instanceof WrongDelayType) {
+        this.#reportProblem(name, `does not retry "${child.id}": ${problem.message}`);
+        throw problem;
+      }
       const reason = describeError(problem).slice(0, MAX_ERROR_LENGTH);
       this.#reportProblem(
         name,

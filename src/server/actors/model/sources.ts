@@ -1,6 +1,8 @@
 import type { AnyActorLogic, AnyEventObject, AnyStateMachine } from 'xstate';
+import { isDuration } from '../../../client/wire/temporal.ts';
 import type { Rate } from '../../../client/wire/waits.ts';
 import { isPrimitive } from '../../../core/util/containers.ts';
+import { describeNonNumber } from '../../../core/util/milliseconds.ts';
 import { inWords, UsageError } from '../../../core/util/usage.ts';
 import { isFields } from '../../../core/wire/values.ts';
 import type { Counters } from './shared-limits.ts';
@@ -57,7 +59,8 @@ export type SourceOptions = {
    * 1000.
    *
    * A function gets the error and the number of the failed attempt, from 1. Its result is the delay, without doubling,
-   * jitter or `maxBackoffMs`. With `undefined`, the default applies.
+   * jitter or `maxBackoffMs`. With `undefined`, the default applies. A result of another type, such as a `Duration`,
+   * fails the invocation with a `TypeError`.
    *
    * @example
    * { retries: 5, backoffMs: (error) => error.retryAfterMs }
@@ -107,7 +110,7 @@ const MAX_NAMED_DELAY_MS = 3650 * 86_400_000;
 const isIntegerFrom = (value: unknown, min: number) => Number.isInteger(value) && (value as number) >= min;
 const DURATION_CHECK = [
   (value: unknown) => typeof value === 'number' && value >= 1 && value <= MAX_TIMEOUT_MS,
-  `milliseconds from 1 to ${MAX_TIMEOUT_MS}`,
+  `a number of milliseconds from 1 to ${MAX_TIMEOUT_MS}`,
 ] as const;
 const MAX_RATE: Rate = { starts: 100_000, periodMs: 7 * 86_400_000 };
 const OPTION_CHECKS: {
@@ -141,6 +144,7 @@ function isRate(value: unknown): boolean {
 function showOption(value: unknown, isField = false): string {
   if (typeof value === 'string') return `"${value}"`;
   if (Array.isArray(value)) return 'a list';
+  if (isDuration(value)) return 'a Temporal.Duration';
   if (!isFields(value)) return String(value);
   if (isField) return 'an object';
   return `{ ${Object.entries(value)
@@ -213,25 +217,37 @@ export function computeConcurrencyKey(source: DefinedSource, input: unknown): st
 /**
  * Calls a source's `backoffMs`, if that is a function.
  * @returns the delay that it names, or undefined for the usual back-off
- * @throws what the function throws, or a TypeError if it returns no valid delay
+ * @throws what the function throws, a RangeError for a number that is no valid delay, or a `WrongDelayType`
  */
 export function computeNamedDelayMs(
-  { backoffMs }: DefinedSource,
+  { name, backoffMs }: DefinedSource,
   error: unknown,
   attempt: number,
 ): number | undefined {
   const ms: unknown = typeof backoffMs === 'function' ? backoffMs(error, attempt) : undefined;
   if (ms === undefined || (typeof ms === 'number' && ms >= 0 && ms <= MAX_NAMED_DELAY_MS)) return ms;
-  const allowed = `milliseconds from 0 to ${MAX_NAMED_DELAY_MS}, or undefined`;
-  throw new TypeError(`it returned ${describeResult(ms)}; it must return ${allowed}`);
+  const allowed = `a number of milliseconds from 0 to ${MAX_NAMED_DELAY_MS}, or undefined`;
+  if (typeof ms === 'number' || ms === null)
+    throw new RangeError(`it returned ${ms}; it must return ${allowed}`);
+  ignoreRejection(ms);
+  const { value, advice } = describeNonNumber(ms);
+  const text = `backoffMs of ${name} returned ${value}, but it must return ${allowed}; ${advice}`;
+  throw new WrongDelayType(text, { cause: error });
 }
+
+/** A `backoffMs` function has named a delay that cannot be used. The usual back-off might retry too early. */
+export class WrongDelayType extends TypeError {}
 
 /** Names the invalid result of a user's function for an error. */
 function describeResult(result: unknown): string {
   if (typeof result === 'string') return JSON.stringify(result.slice(0, 100));
   if (isPrimitive(result)) return String(result);
   if (!(result instanceof Promise)) return typeof result === 'function' ? 'a function' : 'an object';
-  // No caller awaits this promise, so its rejection would end a process that runs the machines itself.
-  result.catch(() => {});
+  ignoreRejection(result);
   return 'a promise';
+}
+
+/** No caller awaits such a promise, so its rejection would end a process that runs the machines itself. */
+function ignoreRejection(result: unknown): void {
+  if (result instanceof Promise) result.catch(() => {});
 }

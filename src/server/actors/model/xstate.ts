@@ -20,6 +20,7 @@ import {
   snapshotOf,
   takenIn,
 } from '../../../core/xstate/actors.ts';
+import { findActionDelayError } from '../../../core/xstate/delays.ts';
 import { ACTIONS, isInlineSrc, isInternal, REJECTED, RESOLVED, STOP } from '../../../core/xstate/events.ts';
 import { detectInvocationKind } from '../../../core/xstate/invocation-kind.ts';
 import { activeNodes, nodesById, patchActiveNodes } from '../../../core/xstate/layout.ts';
@@ -65,6 +66,8 @@ export type SystemHooks = {
   onStopChild(): void;
   /** Called when an actor has resolved the target of a `sendTo` action. */
   onSendTo(actor: Actor, to: unknown): void;
+  /** Fails the step, even if XState or user code catches the error. */
+  fail(error: Error): never;
   /** Replaces actor refs in `value` that belong to other in-memory copies of the actor with this copy's refs. */
   withOwnRefs<T>(value: T): T;
   relay(source: Actor | undefined, target: Actor, event: AnyEventObject): void;
@@ -110,6 +113,8 @@ export function createRoot(name: string, systemId: string | undefined, hooks: Sy
     if (inspection.type === '@xstate.actor') hooks.onActor(actor);
     else if (inspection.type === '@xstate.action') {
       const { type, params } = inspection.action;
+      const error = findActionDelayError(inspection.action);
+      if (error !== null) hooks.fail(error);
       if (type === ACTIONS.sendTo) hooks.onSendTo(actor.ref, (params as { to: never }).to);
       else if (type === ACTIONS.stopChild) hooks.onStopChild();
     } else if (inspection.type === '@xstate.microstep') {

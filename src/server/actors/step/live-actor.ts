@@ -393,7 +393,7 @@ export class LiveActor implements xstate.SystemHooks, Refs {
     const to = this.addressOf(target);
     if (to === undefined) throw new Error(`it delays ${event.type} for an actor that it has not spawned`);
     const from = this.keyOf(source);
-    const ms = Math.max(0, delayMs) || 0;
+    const ms = Math.max(0, delayMs);
     const timer = {
       key:
         this.#derivedKeys?.create(['timer', stableIdOf(source), id, to[0], event?.type]) ??

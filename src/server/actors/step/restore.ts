@@ -5,6 +5,7 @@ import { define } from '../../../core/util/containers.ts';
 import { isActiveIn } from '../../../core/util/state-paths.ts';
 import { isFields } from '../../../core/wire/values.ts';
 import type { Snapshot } from '../../../core/xstate/actors.ts';
+import { findDelayError } from '../../../core/xstate/delays.ts';
 import { INIT, isAfter } from '../../../core/xstate/events.ts';
 import type { ActorRow } from '../../wire/actor-changes.ts';
 import { type DataSource, readData, sharesData } from '../model/child-data.ts';
@@ -589,7 +590,9 @@ export function startStateWork(
     if (ids?.includes(eventType) === false) continue;
     hasStarted = true;
     const ms = evaluate(typeof delay === 'string' ? xstate.setupOf(machine).delays[delay] : delay);
-    live.schedule(actor, actor, { type: eventType }, ms, eventType);
+    const error = findDelayError(ms, eventType);
+    if (error !== null) throw error;
+    live.schedule(actor, actor, { type: eventType }, ms ?? 0, eventType);
   }
   for (const { id, src, config } of node.invocations) {
     const { systemId, input, onSnapshot } = config;

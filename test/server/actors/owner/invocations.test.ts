@@ -456,12 +456,10 @@ describe('retries', () => {
 
   it.each([
     [() => JSON.parse(''), 'Unexpected end of JSON input'],
-    [() => -1, 'it returned -1; it must return milliseconds from 0'],
+    [() => -1, 'it returned -1; it must return a number of milliseconds from 0'],
     [() => Number.NaN, 'it returned NaN'],
     [() => Infinity, 'it returned Infinity'],
-    [() => '3', 'it returned "3"'],
     [() => null, 'it returned null'],
-    [async () => JSON.parse(''), 'it returned a promise'],
   ])('use the usual back-off, and log why, if backoffMs is %s', async (backoffMs, reason) => {
     const { owner, calls, invoke } = services({ a: { retries: 1, backoffMs: backoffMs as never } });
     await invoke('a');
@@ -471,6 +469,19 @@ describe('retries', () => {
     await owner.run(530);
     expect([calls.length, owner.notices]).toEqual([2, [expect.stringContaining(reason)]]);
     expect(owner.notices[0]).toContain('t 0 uses the usual backoff, because backoffMs of t/a fails');
+  });
+
+  it.each([
+    [() => Temporal.Duration.from('PT1H'), "convert it with duration.total('milliseconds')"],
+    [() => '3', 'backoffMs of t/a returned the string "3", but it must return a number'],
+    [async () => JSON.parse(''), 'returned a Promise'],
+  ])('do not follow if backoffMs is %s', async (backoffMs, reason) => {
+    const { owner, calls, invoke } = services({ a: { retries: 1, backoffMs: backoffMs as never } });
+    await invoke('a');
+    calls[0]?.end(new Error('busy'));
+    await owner.run(2000);
+    expect([calls.length, owner.readActor('t/0')?.value]).toEqual([1, 'failed']);
+    expect(owner.notices).toEqual([expect.stringContaining(reason)]);
   });
 
   it('end when the state is left', async () => {
@@ -489,6 +500,8 @@ it.each([
   [{ charge: { timeout: 5 } }, 'meta.sources.charge of t has the unknown option "timeout"', 'timeoutMs'],
   [{ charge: { concurrency: 0 } }, 'meta.sources.charge.concurrency of t is 0', 'a whole number from 1'],
   [{ charge: { timeoutMs: '5s' } }, 'timeoutMs of t is "5s"', 'milliseconds'],
+  [{ charge: { timeoutMs: new Temporal.Duration(1) } }, 'is a Temporal.Duration', 'a number of milliseconds'],
+  [{ charge: { limitName: '' } }, 'limitName of t is ""', 'a name'],
   [{ charge: { backoffMs: 2 ** 31 } }, 'backoffMs of t is 2147483648', 'to 2147483647'],
   [{ charge: { retries: 1.5 } }, 'retries of t is 1.5', 'or Infinity'],
   [{ charge: { concurrencyKey: 'tenant' } }, 'concurrencyKey of t is "tenant"', 'a function'],
