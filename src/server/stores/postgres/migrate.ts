@@ -2,9 +2,8 @@ import { randomId } from '../../../core/platform/entropy.ts';
 import { hash } from '../../../core/util/hash.ts';
 import { FORMAT, PREVIOUS_FORMAT } from '../../../core/wire/format.ts';
 import { handOverNewObjects, listObjects } from './migration-owner.ts';
+import type { Query } from './migration-query.ts';
 import { FUNCTIONS, MIGRATIONS } from './schema.ts';
-
-export type Query = <Row>(text: string, values?: readonly unknown[]) => Promise<Row[]>;
 
 /** What a schema contains. */
 export type Installed = {

@@ -1,5 +1,5 @@
 import { monotonicMs } from '../../../core/platform/clock.ts';
-import type { Query } from './migrate.ts';
+import type { Query } from './migration-query.ts';
 import { VIEWS } from './schema.ts';
 
 /**

@@ -1,4 +1,4 @@
-import type { Query } from './migrate.ts';
+import type { Query } from './migration-query.ts';
 
 /**
  * Keeps a schema usable for the running workers, whichever role migrates it. PostgreSQL gives a new object to the login
