@@ -1,3 +1,4 @@
+import { sum } from 'd3-array';
 import type { AnyStateMachine } from 'xstate';
 import { counted } from '../../core/util/format.ts';
 import { inWords } from '../../core/util/usage.ts';
@@ -29,10 +30,7 @@ export type ModelTestResult = {
   readonly report: string;
 };
 
-/**
- * The states and transitions of a chart that some paths have reached, and the others.
- * @throws Error if the paths have no step, unless the start alone takes every transition
- */
+/** The states and transitions of a chart that some paths have reached, and the others. */
 export function measureCoverage({ machine }: Trail['subject']['model'], ends: readonly Trail[]) {
   const visits = ends.flatMap((end) => end.list()).flatMap((trail) => trail.visits);
   const snapshots = visits.flatMap(({ state }) => [state, ...pendingOf(state).last.passed]);
@@ -48,16 +46,46 @@ export function measureCoverage({ machine }: Trail['subject']['model'], ends: re
     ...states.filter((name) => active.has(name) === isCovered).map((name) => `state ${name}`),
     ...transitions.filter((name) => taken.has(name) === isCovered).map((name) => `transition ${name}`),
   ];
-  const steps = ends.reduce((sum, { length }) => sum + length, 0);
-  if (steps === 0 && (transitions.length === 0 || untaken.length > 0))
-    throw new Error(
-      'No path has a step, so testModel has compared only the start. A step needs a timer, an actor, or an event that `events` and `canSend` allow; `steps` must not be empty, and `maxSteps` must leave room for a path.',
-    );
+  const steps = sum(ends, ({ length }) => length);
   const share = (all: string[], left: string[], noun: string) =>
     `${all.length - left.length} of ${counted(all.length, noun)}`;
   const summary = `Tested ${share(states, unreached, 'state')} and ${share(transitions, untaken, 'transition')}, in ${counted(ends.length, 'path')} with ${counted(steps, 'step')}.`;
   const result = { paths: ends.length, steps, covered: list(true), uncovered: list(false) };
   return { result, unreached, untaken, summary, guards: describeGuards(machine, visits) };
+}
+
+/** @throws Error if the paths have no step, unless the start alone has taken every transition */
+export function requireSteps({ steps, covered, uncovered }: ModelTestResult): void {
+  const isTransition = (name: string) => name.startsWith('transition ');
+  if (steps === 0 && (!covered.some(isTransition) || uncovered.some(isTransition)))
+    throw new Error(
+      'No path has a step, so testModel has compared only the start. A step needs a timer, an actor, or an event that `events` and `canSend` allow; `steps` must not be empty, and `maxSteps` must leave room for a path.',
+    );
+}
+
+/**
+ * Joins the results for the charts of a protocol, and puts the name of each chart before its entries.
+ * @param leftOut further entries of `uncovered`
+ */
+export function joinResults(
+  charts: ReadonlyMap<string | null, ModelTestResult>,
+  leftOut: readonly string[],
+): ModelTestResult {
+  const results = [...charts.values()];
+  const list = (entriesOf: (result: ModelTestResult) => readonly string[]) =>
+    [...charts].flatMap(([name, result]) =>
+      entriesOf(result).map((text) => (name === null ? text : `${name}: ${text}`)),
+    );
+  return {
+    paths: sum(results, ({ paths }) => paths),
+    steps: sum(results, ({ steps }) => steps),
+    covered: list(({ covered }) => covered),
+    uncovered: [...list(({ uncovered }) => uncovered), ...leftOut],
+    cutOff: list(({ cutOff }) => (cutOff === null ? [] : [cutOff]))[0] ?? null,
+    report: [...list(({ report }) => [report]), ...leftOut.map((text) => `Not tested: ${text}.`)].join(
+      '\n\n',
+    ),
+  };
 }
 
 /** An implementation that lacks a check passes if its guard is never false. Empty if each guard had both results. */

@@ -102,6 +102,7 @@ async function act(session: Session, calls: Calls, trail: Trail): Promise<string
   const { step, visits, ended } = trail;
   await session.supply(visits.flatMap(({ state }) => pendingOf(state).last.draws));
   if (step === null) await session.start();
+  if (step?.kind === 'restart') await session.restart!();
   if (step?.kind === 'event') await session.send(copyData(step.event));
   const difference = ended === undefined ? null : session.enter(() => calls.end(trail));
   await session.wait(step?.kind === 'wait' ? step.waitMs : 0);

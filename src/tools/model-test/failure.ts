@@ -48,8 +48,10 @@ function isIgnored({ step, previous }: Trail): boolean {
 /** A step in words, such as `pay (ignored)`, `wait 2 s` or `charge done (late)`. */
 export function describeStep(trail: Trail): string {
   const { step, ended, subject, input } = trail;
-  const { inputs = [] } = subject.model;
+  const { inputs = [], node } = subject.model;
+  if (step === null && node !== undefined) return `start ${node}`;
   if (step === null) return inputs.length > 1 ? `start with ${dataText(inputs[input], 60)}` : 'start';
+  if (step.kind === 'restart') return 'restart';
   if (step.kind === 'wait') return `wait ${durationText(step.waitMs)}`;
   if (step.kind === 'event') {
     const { type, ...data } = step.event;

@@ -34,9 +34,10 @@ function listExamples(before: Trail, step: GivenStep): readonly unknown[] {
 
 /** The lines of the options that repeat a path. */
 export function formatSteps(last: Trail): string[] {
-  const { inputs = [] } = last.subject.model;
+  const { inputs = [], node } = last.subject.model;
   const input = inputs.length > 1 ? toSource(inputs[last.input]) : undefined;
   return [
+    ...(node ? [`  node: '${node}',`] : []),
     ...(input ? [`  inputs: [${input}],`] : []),
     '  steps: [',
     ...(input === null ? [`    { kind: 'input', example: ${last.input} },`] : []),
@@ -49,7 +50,7 @@ export function formatSteps(last: Trail): string[] {
 }
 
 function formatStep({ step, previous }: Trail): string {
-  if (step!.kind === 'wait') return toSource(step)!;
+  if (step!.kind === 'wait' || step!.kind === 'restart') return toSource(step)!;
   const { [FIELDS[step!.kind]]: data, ...rest } = asObject(step);
   const examples = listExamples(previous!, step!);
   const isDefault =

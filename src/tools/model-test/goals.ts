@@ -40,10 +40,11 @@ export type Goal = {
   readonly id: GoalId;
   /** The steps that can reach it. The first has the shortest path. */
   readonly aims: Aim[];
-  isReached: boolean;
+  /** Whether a path has reached it, or the graph has shown that it cannot happen. */
+  isDone: boolean;
   /** How often a plan for it has failed. */
   failures: number;
-  /** Why the last plan for it has failed; null if none has, or if the graph has no way to it. */
+  /** Why the last plan for it has failed; null if none has. */
   obstacle: string | null;
 };
 
@@ -294,7 +295,7 @@ export class GoalTable {
 }
 
 function createGoal(id: GoalId): Goal {
-  return { id, aims: [], isReached: false, failures: 0, obstacle: null };
+  return { id, aims: [], isDone: false, failures: 0, obstacle: null };
 }
 
 function toTopic({ name }: NamedTransition): Topic {

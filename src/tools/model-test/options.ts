@@ -105,11 +105,14 @@ type Examples<M extends AnyStateMachine> = Omit<PartialModel<M>, 'all' | 'toStat
 /** The options of `testModel` for a machine. Its examples and bounds are those of `pathsOf`. */
 export type ModelTestOptions<M extends AnyStateMachine, App = AnyActor> = Examples<M> & Harness<M, App>;
 
-/** The options of `testModel` for one node of a protocol. */
+/** The options of `testModel` for the nodes of a protocol. */
 export type ProtocolTestOptions<App = AnyActor> = Omit<Examples<AnyStateMachine>, 'machine'> &
   Harness<AnyStateMachine, App> & {
     readonly protocol: ProtocolDefinition;
-    /** A node, a role for its first node, or `c1` for the client chart. Default: `n1`; a protocol with several roles has none. */
+    /**
+     * Tests only this node, the first node of this role, or with `c1` the client chart. Default: all of them if
+     * `implementation` is a protocol, and otherwise `n1`. The other options describe the chart of the first tested node.
+     */
     readonly node?: string;
   };
 
@@ -148,16 +151,31 @@ function isRoute(route: unknown): boolean {
 }
 
 function isStep(step: unknown): boolean {
-  const { kind, event, waitMs, actor, example } = asObject(step);
-  if (example !== undefined && (kind === 'wait' || !Number.isInteger(example))) return false;
+  const { kind, event, waitMs, actor, example, seed = 1 } = asObject(step);
+  if (!Number.isSafeInteger(seed) || Number(seed) < 1) return false;
+  if (example !== undefined && (kind === 'wait' || kind === 'restart' || !Number.isInteger(example)))
+    return false;
+  if (kind === 'restart') return true;
   if (kind === 'input') return example !== undefined;
   if (kind === 'event') return example !== undefined || typeof asObject(event).type === 'string';
   if (kind === 'wait') return Number.isSafeInteger(waitMs) && Number(waitMs) >= 0;
   return (kind === 'result' || kind === 'failure') && typeof actor === 'string';
 }
 
-/** Splits the options into the model and the rest. @throws TypeError for a wrong or missing option */
-export function parseOptions(given: unknown): { model: SearchModel; harness: AnyHarness } {
+/** The options that describe the model, and the others. */
+export type SplitOptions = {
+  readonly examples: Record<string, unknown>;
+  readonly harness: AnyHarness;
+  readonly canSend: SearchModel['canSend'];
+};
+
+/** The model of a machine, or of one node of a protocol. @throws TypeError for a wrong option */
+export function toTestModel({ examples, canSend }: SplitOptions): SearchModel {
+  return { ...toModel(examples), canSend, keepsSteps: true };
+}
+
+/** @throws TypeError for a wrong or missing option */
+export function splitOptions(given: unknown): SplitOptions {
   const options = asObject<SearchModel & { protocol: unknown }>(given);
   if (machineOf(options.machine) === null && asObject(options.protocol).kind !== 'protocol')
     throw new TypeError(
@@ -179,7 +197,7 @@ export function parseOptions(given: unknown): { model: SearchModel; harness: Any
   const canSend: SearchModel['canSend'] = (state, event) =>
     ('implementation' in harness || decodeEvent(event.type).kind !== 'snapshot' || isExample(event)) &&
     (options.canSend ? Boolean(options.canSend(state, event)) : true);
-  return { harness, model: { ...toModel(examples), canSend, keepsSteps: true } };
+  return { examples, harness, canSend };
 }
 
 function checkHarness(harness: AnyHarness, { protocol, fromState }: Record<string, unknown>): void {
@@ -210,6 +228,10 @@ function checkHarness(harness: AnyHarness, { protocol, fromState }: Record<strin
   refuse(
     implementation && 'kind' in implementation && !protocol,
     'the implementation is a protocol, so give `protocol` in place of `machine`',
+  );
+  refuse(
+    steps.some((step) => asObject(step).kind === 'restart') && !(implementation && 'kind' in implementation),
+    'a step is a restart, which needs the durable fields of the implementation; give a protocol as `implementation`',
   );
   const wrong = steps.findIndex((step) => !isStep(step));
   refuse(

@@ -23,6 +23,8 @@ export type Session = {
   listCauses?(): string[];
   /** The events that an XState actor has emitted since the last call. */
   takeEmitted?(): AnyEventObject[];
+  /** Crashes the node of a protocol, and starts it again with its durable fields. */
+  restart?(): Promise<void>;
   stop(): Promise<void>;
 };
 

@@ -17,16 +17,17 @@ type Repeated = Pick<Trail, 'step' | 'ended' | 'previous'>;
 
 /**
  * Shortens a failing path, by leaving out steps and by taking the shortest way to its states.
+ * @param graph has those ways; null if there is none for this node
  * @param maxMs ends it, so that the timeout of a test runner does not hide the failure
  */
 export async function shrink(
   first: Mismatch,
-  graph: Graph,
+  graph: Graph | null,
   run: (trail: Trail) => Promise<Mismatch | null>,
   maxMs: number,
 ): Promise<{ readonly mismatch: Mismatch; readonly isComplete: boolean }> {
   const endMs = readRealMs() + maxMs;
-  const findShortcuts = indexShortcuts(first.trail, graph);
+  const findShortcuts = graph === null ? () => [] : indexShortcuts(first.trail, graph);
   const passed = new Set<string>();
   let mismatch = first;
   for (let before: Mismatch | undefined; before !== mismatch;) {
@@ -110,8 +111,9 @@ export function replay([beginning, rest]: Candidate): Trail {
 
 function repeat(trail: Trail, { step, ended, previous }: Repeated): Trail {
   if (step!.kind === 'event') return trail.allows(step!.event) ? trail.take(step!) : trail;
+  if (step!.kind === 'restart') return trail.take(step!);
   if (step!.kind === 'wait') {
-    if (trail.step?.kind !== 'wait') return trail.take(step!);
+    if (trail.step?.kind !== 'wait' || (trail.step.seed ?? step!.seed)) return trail.take(step!);
     return trail.previous!.take({ kind: 'wait', waitMs: trail.step.waitMs + step!.waitMs });
   }
   // The numbers of calls change with the steps before them, so a call is found by its place from the end.

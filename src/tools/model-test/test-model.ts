@@ -4,17 +4,31 @@ import { messageOf } from '../../core/util/format.ts';
 import { inWords } from '../../core/util/usage.ts';
 import { formatReport, listFailures } from '../paths/advice.ts';
 import { listUnusedExamples } from '../paths/events.ts';
-import { searchMachine } from '../paths/exploration.ts';
-import { findGaps } from '../paths/gaps.ts';
+import { type Exploration, searchMachine } from '../paths/exploration.ts';
+import { findGaps, type Gaps } from '../paths/gaps.ts';
 import type { SearchModel } from '../paths/model.ts';
 import { checkKnown, checkNames } from '../paths/options.ts';
 import { createMachineRunner } from '../paths/runner.ts';
 import type { Search } from '../paths/search.ts';
-import { listMissedGoals, type ModelTestResult, measureCoverage } from './coverage.ts';
+import {
+  joinResults,
+  listMissedGoals,
+  type ModelTestResult,
+  measureCoverage,
+  requireSteps,
+} from './coverage.ts';
 import { execute, listActorNames } from './execute.ts';
 import { formatMismatch } from './failure.ts';
 import { type GivenStep, takeSteps } from './given-steps.ts';
-import { type AnyHarness, type ModelTestOptions, type ProtocolTestOptions, parseOptions } from './options.ts';
+import { type Member, planMachineTest, planProtocolTest } from './members.ts';
+import {
+  type AnyHarness,
+  type ModelTestOptions,
+  type ProtocolTestOptions,
+  type SplitOptions,
+  splitOptions,
+  toTestModel,
+} from './options.ts';
 import type { Mismatch } from './session.ts';
 import { replay, shrink } from './shrink.ts';
 import { TestRun } from './test-run.ts';
@@ -25,7 +39,7 @@ import { inModel, type Trail } from './trail.ts';
 const SHRINK_MS = { local: 2000, page: 30_000 };
 
 /**
- * Tests an implementation against its machine: a class, another machine, a node of a protocol, or a page. It generates
+ * Tests an implementation against its machine: a class, another machine, the nodes of a protocol, or a page. It generates
  * paths, takes each in a new instance, and compares both after every step. It simulates the clock and the random numbers,
  * and ends the calls of the invoked actors. See docs/test-your-machines.md.
  *
@@ -46,27 +60,43 @@ export function testModel<M extends AnyStateMachine, App = AnyActor>(
   options: ModelTestOptions<M, App>,
 ): Promise<ModelTestResult>;
 export async function testModel(options: unknown): Promise<ModelTestResult> {
-  const { model, harness } = inModel(() => parseOptions(options));
-  await using run = new TestRun();
-  return await (harness.steps
-    ? testSteps(model, harness, run, harness.steps)
-    : testTours(model, harness, run));
+  const split = splitOptions(options);
+  const { steps } = split.harness;
+  const result = await (steps
+    ? testSteps(
+        inModel(() => toTestModel(split)),
+        split.harness,
+        steps,
+      )
+    : testPlan(split));
+  requireSteps(result);
+  return result;
+}
+
+async function testPlan(split: SplitOptions): Promise<ModelTestResult> {
+  const { charts, leftOut } = inModel(() =>
+    (split.examples.protocol ? planProtocolTest : planMachineTest)(split),
+  );
+  const results = new Map<string | null, ModelTestResult>();
+  for (const [name, members] of charts) results.set(name, await testChart(members));
+  return joinResults(results, leftOut);
 }
 
 async function testSteps(
   model: SearchModel,
   harness: AnyHarness,
-  run: TestRun,
   steps: readonly GivenStep[],
 ): Promise<ModelTestResult> {
+  await using run = new TestRun();
   const trails = inModel(() => takeSteps({ model, runner: createMachineRunner(model) }, steps));
   checkRoutes(harness, model, trails);
-  for (const trail of trails) {
-    const mismatch = await execute(harness, trail, run);
+  const take = (trail: Trail) => execute(harness, trail, run);
+  for (let index = 0; index < trails.length; index += 1) {
+    const mismatch = await take(trails[index]!);
     if (mismatch === null) continue;
-    if (await run.adaptTo(mismatch, (one) => execute(harness, one, run)))
-      return testSteps(model, harness, run, steps);
-    throw toError(mismatch, [], true);
+    if (!(await run.adaptTo(mismatch, take))) throw toError(mismatch, [], true);
+    // All paths must pass in the new mode.
+    index = -1;
   }
   const { result, summary } = measureCoverage(model, trails);
   const events = steps.flatMap((step) => ('event' in step ? [step.event] : []));
@@ -81,49 +111,80 @@ async function testSteps(
   return { ...result, cutOff: null, report: report.filter((text) => text !== '').join('\n\n') };
 }
 
-async function testTours(model: SearchModel, harness: AnyHarness, run: TestRun): Promise<ModelTestResult> {
-  const real = inModel(() => searchMachine(model));
-  checkNames(real);
-  const exploration = { real, chart: null, mutated: [...real.inPlace.fields], isComplete: false };
-  const gaps = { ...inModel(() => findGaps(exploration)), unchecked: [] };
-  const isBroken = listFailures(exploration).length + exploration.mutated.length > 0;
-  const suite = isBroken ? undefined : inModel(() => planTours(real, harness.maxSteps));
-  if (suite === undefined || suite.trails.length === 0) {
-    const [failure] = real.failures.values();
-    const report = inModel(() =>
-      formatReport(exploration, { ...gaps, states: [], untaken: [], cutOff: null, lastCutOff: null }),
-    );
-    throw new Error(`The machine cannot serve as a model.\n\n${report}`, { cause: failure?.cause });
-  }
-  checkRoutes(harness, model, suite.trails);
-  checkExpected(harness, suite.trails);
-  const excused = new Set<string>();
-  const trails = await takeSuite(harness, run, real, suite, excused);
+/** Tests the members that run one chart. The first of them has tours. */
+async function testChart(members: readonly Member[]): Promise<ModelTestResult> {
+  const tested = [];
+  for (const member of members) tested.push(await testMember(member));
+  const { model } = members[0]!;
+  const { exploration, gaps } = tested[0]!.planned!;
+  const trails = tested.flatMap((one) => one.trails);
   const { result, unreached, untaken, summary, guards } = measureCoverage(model, trails);
-  const missed = listMissedGoals(suite, harness.maxSteps);
-  const isUnchecked = model.invariants !== undefined && (real.isCutOff || real.missing.size > 0);
   const report = [
     summary,
-    ...missed.notes,
     guards,
     inModel(() => formatReport(exploration, { ...gaps, states: unreached, untaken })),
+    ...tested.flatMap(({ notes }) => notes),
+  ];
+  return {
+    ...result,
+    uncovered: [...new Set([...result.uncovered, ...tested.flatMap(({ uncovered }) => uncovered)])],
+    cutOff: gaps.cutOff?.text ?? null,
+    report: [...new Set(report)].filter((text) => text !== '').join('\n\n'),
+  };
+}
+
+/** @returns the paths that it has taken, further entries of `uncovered`, and paragraphs of the report */
+async function testMember(member: Member) {
+  const { model, harness, tours, runs } = member;
+  const planned = tours && planMember(member, tours);
+  const search = planned?.exploration.real;
+  const paths = [...(planned?.suite.trails ?? []), ...runs];
+  checkRoutes(harness, model, paths);
+  checkExpected(harness, paths);
+  await using run = new TestRun();
+  const excused = new Set<string>();
+  const trails = await takePaths(harness, run, paths, planned, excused);
+  const missed = planned && listMissedGoals(planned.suite, harness.maxSteps ?? tours.maxSteps);
+  const isUnchecked =
+    model.invariants !== undefined && search && (search.isCutOff || search.missing.size > 0);
+  const uncovered = [
+    ...(missed?.uncovered ?? []),
+    ...(planned?.gaps.requests ?? []),
+    ...run.ownTimers.uncovered,
+    ...(isUnchecked ? ['the invariants in some states'] : []),
+  ];
+  const notes = [
+    ...(missed?.notes ?? []),
     excused.size === 0
       ? ''
       : `The implementation throws on answers to messages that it has not sent, which is no failure: ${[...excused].join('; ')}`,
     ...run.describeTimers(harness.stop !== undefined),
   ];
-  return {
-    ...result,
-    uncovered: [
-      ...result.uncovered,
-      ...missed.uncovered,
-      ...gaps.requests,
-      ...run.ownTimers.uncovered,
-      ...(isUnchecked ? ['the invariants in some states'] : []),
-    ],
-    cutOff: gaps.cutOff?.text ?? null,
-    report: report.filter((text) => text !== '').join('\n\n'),
-  };
+  return { planned, trails, uncovered, notes };
+}
+
+type Planned = { readonly exploration: Exploration; readonly gaps: Gaps; readonly suite: Suite };
+
+/** Searches the machine, and plans its tours. @throws Error if the machine itself has a fault */
+function planMember(
+  { model, isAdded }: Member,
+  { maxSteps, usualSteps }: NonNullable<Member['tours']>,
+): Planned {
+  const real = inModel(() => searchMachine(model));
+  if (!isAdded) checkNames(real);
+  const exploration = { real, chart: null, mutated: [...real.inPlace.fields], isComplete: false };
+  const gaps = { ...inModel(() => findGaps(exploration)), unchecked: [] };
+  // A failure with a state is a broken invariant, and any other is a step that throws.
+  const failures = listFailures(exploration).filter(({ step }) => !isAdded || 'state' in step);
+  const isBroken = failures.length + exploration.mutated.length > 0;
+  const suite = isBroken ? undefined : inModel(() => planTours(real, maxSteps, usualSteps));
+  if (suite !== undefined && suite.trails.length > 0) return { exploration, gaps, suite };
+  const [failure] = real.failures.values();
+  const report = inModel(() =>
+    formatReport(exploration, { ...gaps, states: [], untaken: [], cutOff: null, lastCutOff: null }),
+  );
+  const subject = model.node === undefined ? 'The machine' : `The machine of ${model.node}`;
+  throw new Error(`${subject} cannot serve as a model.\n\n${report}`, { cause: failure?.cause });
 }
 
 /**
@@ -131,27 +192,28 @@ async function testTours(model: SearchModel, harness: AnyHarness, run: TestRun):
  * @returns all of them
  * @throws Error with the shortest failing path that it finds
  */
-async function takeSuite(
+async function takePaths(
   harness: AnyHarness,
   run: TestRun,
-  search: Search,
-  suite: Suite,
+  paths: readonly Trail[],
+  planned: Planned | null,
   excused: Set<string>,
 ): Promise<Trail[]> {
   const take = (trail: Trail) => executePossible(harness, trail, run, excused);
   const taken: Trail[] = [];
-  for (const trails of [suite.trails, run.ownTimers.listPaths(suite.trails)])
+  for (const trails of [paths, run.ownTimers.listPaths(paths)])
     for (const trail of trails) {
       taken.push(trail);
       const first = await take(trail);
       if (first === null) continue;
       const maxMs = SHRINK_MS[harness.browser ? 'page' : 'local'];
-      const { mismatch, isComplete } = await shrink(first, suite.graph, take, maxMs);
-      if (await run.adaptTo(mismatch, take)) return takeSuite(harness, run, search, suite, excused);
+      const { mismatch, isComplete } = await shrink(first, planned?.suite.graph ?? null, take, maxMs);
+      if (await run.adaptTo(mismatch, take)) return takePaths(harness, run, paths, planned, excused);
+      const hints = planned ? listHints(planned.exploration.real, mismatch) : [];
       const unfinished = isComplete
         ? []
         : ['The time for shortening this path has run out, so a shorter one may fail, too.'];
-      throw toError(mismatch, [...listHints(search, mismatch), ...unfinished], false);
+      throw toError(mismatch, [...hints, ...unfinished], false);
     }
   return taken;
 }

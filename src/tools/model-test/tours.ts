@@ -18,7 +18,7 @@ import { awaitTimers, letTimePass, type Progress } from './waits.ts';
  * shortest path for each goal, and gives an implementation more time to show what an earlier step has spoilt.
  */
 
-export const DEFAULT_MAX_STEPS = 1000;
+const DEFAULT_MAX_STEPS = 1000;
 /** A tour ends so many steps after its first goal, because the cost of shrinking grows with its length. */
 const TOUR_STEPS = 50;
 /** It goes on if a new tour would need so many more steps to reach a goal. Otherwise a long chart would cost quadratic steps. */
@@ -99,7 +99,7 @@ class Planner {
       this.#tours.every((one) => one.trail.input !== trail.input),
     );
     const basic = isShort ? [] : (kinds.find(({ isBasic }) => isBasic)?.goals.values ?? []);
-    const missed = basic.filter(({ isReached, obstacle }) => !isReached && obstacle !== null);
+    const missed = basic.filter(({ isDone }) => !isDone);
     return { trails: [...this.#tours, ...unused].map(({ trail }) => trail), isShort, missed };
   }
 
@@ -109,7 +109,7 @@ class Planner {
     const maxWork = kind.isBasic ? Number.POSITIVE_INFINITY : this.#work + WORK_PER_STEP * limit;
     const left = kind.goals.values
       .values()
-      .filter((goal) => !goal.isReached)
+      .filter((goal) => !goal.isDone)
       .flatMap(chooseAim);
     while (this.#work < maxWork) {
       const found = this.#findNext(wanted);
@@ -203,7 +203,7 @@ class Planner {
   ): boolean {
     const missed = aim.goals.filter((goal) => missedTimers?.some((id) => isAboutTimer(goal, id)));
     if (obstacle !== undefined) noteFailure(missed, obstacle);
-    const reached = aim.goals.filter((goal) => !goal.isReached && !missed.includes(goal));
+    const reached = aim.goals.filter((goal) => !goal.isDone && !missed.includes(goal));
     if (reached.length === 0) return true;
     const added = end.trail.length - (tour?.trail.length ?? 0);
     if (this.#steps + added > limit) return false;
@@ -212,10 +212,7 @@ class Planner {
     this.#tours.splice(this.#tours.length - Number(tour !== undefined), 1, end);
     for (let step: Position | null = end; step !== null && step !== tour; step = step.previous)
       reached.push(...this.#listAimsOf(step).flatMap(({ goals }) => goals));
-    for (const goal of reached) {
-      if (!goal.isReached) for (const other of goal.aims) other.open -= 1;
-      goal.isReached = true;
-    }
+    reached.forEach(markDone);
     return true;
   }
 
@@ -229,18 +226,23 @@ class Planner {
   }
 }
 
-/** The first aim of a goal whose sequel exists in the graph. Without any, the goal asks for something that cannot happen. */
+/** The first aim of a goal whose sequel exists in the graph. Without any, the goal cannot happen, and so is done. */
 function chooseAim(goal: Goal): Aim[] {
   const { aims } = goal;
-  goal.obstacle = null;
-  if (aims[0]!.sequel?.shows) {
-    const shown = aims.slice(0, MAX_SHOWN_AIMS).find(({ edge }) => findShowingRoute(edge) !== null);
-    return shown ? [shown] : [];
+  const { shows, until } = aims[0]!.sequel ?? {};
+  let aim = aims[0];
+  if (shows) aim = aims.slice(0, MAX_SHOWN_AIMS).find(({ edge }) => findShowingRoute(edge) !== null);
+  if (until) {
+    const [first] = findRoute([...new Set(aims.map(({ edge }) => edge.to))], until) ?? [];
+    aim = aims.find(({ edge }) => edge.to === first?.from);
   }
-  const until = aims[0]!.sequel?.until;
-  if (until === undefined) return [aims[0]!];
-  const [first] = findRoute([...new Set(aims.map(({ edge }) => edge.to))], until) ?? [];
-  return aims.filter(({ edge }) => edge.to === first?.from).slice(0, 1);
+  if (aim === undefined) markDone(goal);
+  return aim ? [aim] : [];
+}
+
+function markDone(goal: Goal): void {
+  if (!goal.isDone) for (const aim of goal.aims) aim.open -= 1;
+  goal.isDone = true;
 }
 
 function noteFailure(goals: readonly Goal[], { message }: ImpossibleStep): void {
@@ -273,6 +275,6 @@ class WantedAims {
   }
 }
 
-function isWanted({ isReached, failures }: Goal): boolean {
-  return !isReached && failures < MAX_FAILURES;
+function isWanted({ isDone, failures }: Goal): boolean {
+  return !isDone && failures < MAX_FAILURES;
 }

@@ -9,6 +9,7 @@ import { createFailure, findExamples, isPromise, listAbandoned } from '../paths/
 import type { SearchModel } from '../paths/model.ts';
 import { ImpossibleStep, Moment, type Stepper } from '../paths/moment.ts';
 import { listOwn, pendingOf } from '../paths/pending.ts';
+import { toRestartInput } from '../paths/protocol-model.ts';
 import { isOpen, listSendable } from '../paths/runner.ts';
 import { type AnyOutcome, CallLog, concatOutcomes, stayIn, toOutcome } from '../paths/steps.ts';
 import type { Visit } from '../paths/visit.ts';
@@ -22,14 +23,20 @@ type Ending = {
 };
 
 /** What a test does in a step. The steps of a real path of `pathsOf` have this shape, too. */
-export type ModelStep<M extends AnyStateMachine = AnyStateMachine> =
+export type ModelStep<M extends AnyStateMachine = AnyStateMachine> = {
+  /** A whole number from 1 that gives the step other random numbers than the usual ones. A restart ignores it. */
+  readonly seed?: number;
+} & (
   | { readonly kind: 'event'; readonly event: EventFromLogic<M> }
   /** Advances the clock, and fires all timers that are due by then. */
   | { readonly kind: 'wait'; readonly waitMs: number }
+  /** Crashes the node of a protocol, and starts it again with its durable fields. */
+  | { readonly kind: 'restart' }
   /** Without `output`, the call returns the first example in `outputs`. */
   | ({ readonly kind: 'result'; readonly output?: unknown } & Ending)
   /** Without `error`, the call fails with the first example in `errors`, or else with an `Error`. */
-  | ({ readonly kind: 'failure'; readonly error?: unknown } & Ending);
+  | ({ readonly kind: 'failure'; readonly error?: unknown } & Ending)
+);
 
 /** A call of an actor that has not ended. A late one is a promise that the machine has abandoned. */
 export type OpenCall = Required<Ending> & { readonly child: Child; readonly isLate: boolean };
@@ -105,6 +112,7 @@ export class Trail {
   take(step: ModelStep): Trail {
     if (step.kind === 'wait') return new Trail(this.subject, this, step).#wait(step.waitMs);
     if (step.kind === 'event') return new Trail(this.subject, this, step).#send(step.event);
+    if (step.kind === 'restart') return new Trail(this.subject, this, step).#restart();
     const ended = this.findCall(step);
     const { actor, call, child, isLate } = ended;
     const { outputs, errors } = this.subject.model;
@@ -114,7 +122,7 @@ export class Trail {
         : {
             error: 'error' in step ? step.error : (findExamples(errors, child)?.[0] ?? createFailure(actor)),
           };
-    const next = new Trail(this.subject, this, { kind: step.kind, actor, call, ...data }, ended);
+    const next = new Trail(this.subject, this, { ...step, actor, call, ...data }, ended);
     const type = childEventType(step.kind === 'result' ? 'done' : 'error', child.id);
     return isLate ? next : next.#send({ type, ...data, actorId: child.id });
   }
@@ -130,14 +138,22 @@ export class Trail {
     );
   }
 
+  #restart(): Trail {
+    const { inputs, durable } = this.subject.model;
+    if (durable === undefined) throw new ImpossibleStep('only the node of a protocol can restart');
+    this.calls = [];
+    this.#record(this.moment.restart(toRestartInput(inputs?.[this.input], durable, this.state.context)));
+    return this.#wait(0);
+  }
+
   #send(event: AnyEventObject): Trail {
-    this.#record(this.moment.send(event));
+    this.#record(this.moment.send(event, [], this.step?.seed));
     return this.#wait(0);
   }
 
   #wait(waitMs: number): Trail {
     const endMs = this.moment.nowMs + waitMs;
-    for (const moment of this.moment.fireUntil(endMs)) this.#record(moment);
+    for (const moment of this.moment.fireUntil(endMs, this.step?.seed)) this.#record(moment);
     this.moment = this.moment.at(endMs);
     return this;
   }

@@ -82,6 +82,10 @@ export type SearchModel = AnyModel & {
    * answer, as `{ type: 'send', dest, body }`, and none if it needs no request.
    */
   readonly peerMessages?: ReadonlyMap<unknown, readonly AnyEventObject[]>;
+  /** The fields of a protocol's node that survive its restart. Undefined for any other machine. */
+  readonly durable?: readonly string[] | undefined;
+  /** The name of the node or client, if the test has chosen it among several. */
+  readonly node?: string;
   readonly canSend?: ((state: AnyMachineSnapshot, event: AnyEventObject) => boolean) | undefined;
   /** Whether the search keeps all its steps, for a `Graph`. */
   readonly keepsSteps?: boolean;

@@ -47,15 +47,22 @@ export class Moment {
     return before.#take({ input, depth: 0, via: null }, { input: inputs?.[input] });
   }
 
-  /** @throws ImpossibleStep */
-  send(event: AnyEventObject, possible: readonly AnyEventObject[] = []): Moment {
+  /** @param seed of the step's random numbers; by default, they are those of a search @throws ImpossibleStep */
+  send(event: AnyEventObject, possible: readonly AnyEventObject[] = [], seed?: number): Moment {
     const { input, depth, state } = this.visit;
     const move = { input, depth: depth + 1, via: { from: this.visit, event, possible } };
-    return this.#take(move, { state, event: withTime(event, this.nowMs) });
+    return this.#take(move, { state, event: withTime(event, this.nowMs, seed) });
+  }
+
+  /** A new start at this time, without the timers of the old one. @throws ImpossibleStep */
+  restart(input: object): Moment {
+    const before = new Moment(this.#runner, this.visit, this.nowMs, new Map());
+    const move = { input: this.visit.input, depth: 0, via: null };
+    return before.#after(before.#compute(move, { input: withTime(input, this.nowMs) }));
   }
 
   /** Fires the timers that are due by a time, and yields the moment after each. @throws ImpossibleStep */
-  *fireUntil(endMs: number): Generator<Moment> {
+  *fireUntil(endMs: number, seed?: number): Generator<Moment> {
     let moment: Moment = this;
     for (let count = 0; ; count += 1) {
       const firstMs = Math.min(...moment.dueMs.values());
@@ -63,7 +70,7 @@ export class Moment {
       if (count === MAX_TIMERS_PER_WAIT)
         throw new ImpossibleStep(`more than ${formatNumber(count)} timers fire in one step`);
       const [id] = moment.dueMs.entries().find(([, ms]) => ms === firstMs)!;
-      moment = moment.at(firstMs).send(createTimerEvent(moment.visit.state, id));
+      moment = moment.at(firstMs).send(createTimerEvent(moment.visit.state, id), [], seed && seed + count);
       yield moment;
     }
   }
@@ -79,7 +86,10 @@ export class Moment {
   }
 
   #take(move: Move, trigger: Trigger): Moment {
-    const visit = this.#runner.recall?.(move) ?? this.#compute(move, trigger);
+    return this.#after(this.#runner.recall?.(move) ?? this.#compute(move, trigger));
+  }
+
+  #after(visit: Visit): Moment {
     const { state } = visit;
     const dueMs = new Map(this.dueMs);
     for (const { id, delayMs } of pendingOf(state).last.timers) {

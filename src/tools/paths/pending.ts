@@ -92,7 +92,7 @@ const NOTHING: Pending = {
 const bySnapshot = new WeakMap<object, Pending>();
 /** A caller may send the same event as a timer, so only the identity of the object tells them apart. */
 const timerIds = new WeakMap<object, string>();
-const eventTimes = new WeakMap<object, number>();
+const readings = new WeakMap<object, { readonly timeMs: number; readonly seed: number | undefined }>();
 
 export function pendingOf(snapshot: unknown): Pending {
   return bySnapshot.get(snapshot as object) ?? NOTHING;
@@ -124,10 +124,10 @@ export function createTimerEvent(snapshot: unknown, id: string): AnyEventObject 
   return event;
 }
 
-/** A copy of an event whose step reads this time from the clock. */
-export function withTime(event: AnyEventObject, timeMs: number): AnyEventObject {
+/** A copy of an event or an input whose step reads this time from the clock, and draws its random numbers from this seed. */
+export function withTime<Cause extends object>(event: Cause, timeMs: number, seed?: number): Cause {
   const copy = { ...event };
-  eventTimes.set(copy, timeMs);
+  readings.set(copy, { timeMs, seed });
   if (timerIds.has(event)) timerIds.set(copy, timerIds.get(event)!);
   return copy;
 }
@@ -142,15 +142,20 @@ export function timerOf(event: AnyEventObject | undefined): string | undefined {
 export class Scheduler {
   /** The timer that has caused the step. */
   readonly fired: Scheduled | undefined;
+  /** The seed of the step's random numbers, if its path has chosen one. */
+  readonly seed: number | undefined;
   readonly #before: Timers;
   readonly #event: AnyEventObject | undefined;
   /** A reading of the clock restricts the timers as they were at the beginning, so the changes wait for the end. */
   readonly #changes: (Timer | string)[] = [];
   #scheduled: Pending['scheduled'];
+  readonly #givenMs: number | undefined;
   #readingMs: number | undefined;
 
-  /** @param event undefined for the start */
-  constructor({ timers, scheduled }: Pending, event: AnyEventObject | undefined) {
+  /** @param event undefined for the start, which has an input */
+  constructor({ timers, scheduled }: Pending, event: AnyEventObject | undefined, input?: unknown) {
+    const given = readings.get(event ?? (input as object));
+    [this.#givenMs, this.seed] = [given?.timeMs, given?.seed];
     const id = timerOf(event) ?? '';
     this.fired = scheduled.get(id);
     this.#before = this.fired ? timers.fire(id) : timers;
@@ -165,7 +170,7 @@ export class Scheduler {
     const [earliestMs, latestMs] = this.#exact.span;
     // The latest time of a timer may need an event in the millisecond of another one.
     const span = [earliestMs, this.fired ? Math.max(earliestMs, latestMs - 1) : latestMs] as const;
-    this.#readingMs ??= eventTimes.get(this.#event!) ?? chooseTime(span);
+    this.#readingMs ??= this.#givenMs ?? chooseTime(span);
     return this.#readingMs;
   }
 

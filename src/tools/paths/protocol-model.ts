@@ -4,14 +4,9 @@ import {
   hasTransitionFor,
   listClients,
   type ProtocolDefinition,
+  type ScriptedRequest,
 } from '../../core/maelstrom/protocol/definition.ts';
-import {
-  assignRoles,
-  countMembers,
-  membersByRole,
-  nameNodes,
-  roleOf,
-} from '../../core/maelstrom/protocol/roles.ts';
+import { countMembers, membersByRole, nameNodes, roleOf } from '../../core/maelstrom/protocol/roles.ts';
 import { asObject } from '../../core/util/containers.ts';
 import { inWords } from '../../core/util/usage.ts';
 import { outlineOf, setupOf } from '../../core/xstate/outline.ts';
@@ -37,63 +32,88 @@ type Member = {
   readonly errors: Record<string, AnyEventObject[]>;
 };
 
-const CLIENT = 'c1';
+export const CLIENT = 'c1';
 /** Limits of the searches for messages: the examples of one type from one sender, and the states of one node. */
 const MAX_EXAMPLES = 3;
 const MAX_STATES = 100;
 
+type NodeOptions = Omit<ProtocolModel, 'protocol' | 'node'>;
+
 /** @throws TypeError if `node` names nothing, or is needed, or for a wrong option */
 export function toNodeModel({ protocol, node, ...options }: ProtocolModel): SearchModel {
+  const name = resolveNode(protocol, node);
+  return createNodeModels(protocol)(name, options);
+}
+
+export function listNodes({ roles }: ProtocolDefinition): string[] {
+  return nameNodes(countMembers(roles));
+}
+
+/** The node or client that the option `node` names. @throws TypeError if it names nothing, or is needed */
+export function resolveNode(protocol: ProtocolDefinition, node: string | undefined): string {
   const { roles, client } = protocol;
-  const nodes = nameNodes(countMembers(roles));
-  const names = [...nodes, ...(client ? [CLIENT] : [])];
-  const resolve = (name: string) =>
-    assignRoles(roles, nodes).find(({ role }) => role.name === name)?.members[0] ?? name;
-  const tested = resolve(node ?? (roles.length === 1 ? 'n1' : ''));
-  if (!names.includes(tested))
-    throw new TypeError(
-      `node is ${JSON.stringify(node)}; it takes ${inWords([...roles.flatMap(({ name }) => name ?? []), ...names], 'or')}`,
-    );
+  const nodes = listNodes(protocol);
+  const name = membersByRole(roles, nodes)[node ?? '']?.[0] ?? node ?? (roles.length === 1 ? 'n1' : '');
+  if (nodes.includes(name) || (client !== null && /^c[1-9]\d*$/.test(name))) return name;
+  const names = [...roles.flatMap((role) => role.name ?? []), ...nodes, ...(client ? [CLIENT] : [])];
+  throw new TypeError(`node is ${JSON.stringify(node)}; it takes ${inWords(names, 'or')}`);
+}
+
+/**
+ * Returns a function that gives the model of a node or a client, and throws a TypeError for a wrong option.
+ * @param drawn further requests. A chart may throw on them, because a real client may send them only after others
+ */
+export function createNodeModels(
+  protocol: ProtocolDefinition,
+  drawn: readonly ScriptedRequest[] = [],
+): (name: string, options: NodeOptions) => SearchModel {
+  const { roles, client } = protocol;
+  const nodes = listNodes(protocol);
   const shared = {
     nodes,
     stored: {},
     ...(roles[0]!.name !== null && { roles: membersByRole(roles, nodes) }),
   };
   const members = new Map(
-    names.map((id): [string, Member] => {
+    [...nodes, ...(client ? [CLIENT] : [])].map((id): [string, Member] => {
       const machine = id === CLIENT ? client! : roleOf(roles, nodes, id).node;
       return [id, { machine, inputs: [{ id, ...shared }], events: [], outputs: {}, errors: {} }];
     }),
   );
-  const { operations = [] } = asObject<{ operations: AnyEventObject[] }>(protocol.workload);
-  const drawn = operations.map((body) => ['n1', body] as const);
-  for (const [receiver, request] of [...listClients(protocol).flat(), ...drawn]) {
-    if (typeof request === 'function') continue;
-    if (client)
-      addExample(
-        members.get(CLIENT)!.events,
-        { type: 'operation', request, node: resolve(receiver) },
-        Infinity,
-      );
-    else
-      for (const id of nodes)
-        addExample(members.get(id)!.events, { ...request, src: CLIENT, msg_id: 1 }, Infinity);
-  }
-  const peerMessages = exchangeMessages(members);
-  const { machine, inputs, events, outputs, errors } = members.get(tested)!;
-  const { events: given = [] } = options;
-  const model = {
-    machine,
-    ...(options.fromState ? {} : { inputs }),
-    ...options,
-    events: Array.isArray(given)
-      ? [...events.filter(({ type }) => hasTransitionFor(machine, type)), ...given]
-      : given,
-    outputs: { ...keepOwn(machine, outputs), ...options.outputs },
-    errors: { ...keepOwn(machine, errors), ...options.errors },
+  /** @returns the examples that are new */
+  const addRequest = ([receiver, request]: ScriptedRequest): AnyEventObject[] => {
+    if (typeof request === 'function') return [];
+    const node = membersByRole(roles, nodes)[receiver]?.[0] ?? receiver;
+    const event = client ? { type: 'operation', request, node } : { ...request, src: CLIENT, msg_id: 1 };
+    const added = (client ? [CLIENT] : nodes).map((id) =>
+      addExample(members.get(id)!.events, event, Infinity),
+    );
+    return added.includes(event) ? [event] : [];
   };
-  validatePathOptions(model);
-  return { ...model, listEmitted: listMessages, peerMessages };
+  const { operations = [] } = asObject<{ operations: AnyEventObject[] }>(protocol.workload);
+  for (const request of [...listClients(protocol).flat(), ...operations.map((body) => ['n1', body] as const)])
+    addRequest(request);
+  const doubtful = drawn.flatMap(addRequest);
+  const peerMessages = exchangeMessages(members);
+  for (const event of doubtful) peerMessages.set(event, []);
+
+  return (id, options) => {
+    const { machine, events, outputs, errors } = members.get(id) ?? members.get(CLIENT)!;
+    const { events: given = [] } = options;
+    const model = {
+      machine,
+      ...(options.fromState ? {} : { inputs: [{ id, ...shared }] }),
+      ...options,
+      events: Array.isArray(given)
+        ? [...events.filter(({ type }) => hasTransitionFor(machine, type)), ...given]
+        : given,
+      outputs: { ...keepOwn(machine, outputs), ...options.outputs },
+      errors: { ...keepOwn(machine, errors), ...options.errors },
+    };
+    validatePathOptions(model);
+    const durable = nodes.includes(id) ? roleOf(roles, nodes, id).durable : undefined;
+    return { ...model, listEmitted: listMessages, peerMessages, durable };
+  };
 }
 
 /** Leaves out the results for the `rpc` actors of child machines. A path ends only the children of the node itself. */
@@ -106,6 +126,18 @@ function listInvoked(machine: AnyStateMachine): string[] {
   return outlineOf(machine).invocations.map(({ id }) => id);
 }
 
+/** The input with which a node starts again after a crash. */
+export function toRestartInput(
+  input: unknown,
+  durable: readonly string[],
+  context: Record<string, unknown>,
+): object {
+  return {
+    ...asObject(input),
+    stored: toJson(Object.fromEntries(durable.map((field) => [field, context[field]]))),
+  };
+}
+
 /** The events of a step as a node's peers see them. The request of an `rpc` is a message, too. */
 export function listMessages({ emitted }: Pick<StepRecord, 'emitted'>): AnyEventObject[] {
   return emitted.flatMap(({ event, owner }) => {
@@ -115,7 +147,9 @@ export function listMessages({ emitted }: Pick<StepRecord, 'emitted'>): AnyEvent
 }
 
 const isMessage = ({ type }: AnyEventObject) => type === 'send' || type === 'actorum.call';
-const toJson = (body: unknown) => fromJson(JSON.stringify(body ?? null)) as AnyEventObject;
+
+/** A copy of a body, as it arrives over the network. */
+export const toJson = (body: unknown) => fromJson(JSON.stringify(body ?? null)) as AnyEventObject;
 
 /**
  * Types do not exist at run time, so this searches each member, and gives its messages to their receivers, until none is new.

@@ -70,9 +70,9 @@ function show(children: Shown): void {
   for (const [child, snapshot] of children) setLogic(child, child.logic, snapshot);
 }
 
-function createStep(before: Pending, event?: AnyEventObject) {
+function createStep(before: Pending, event?: AnyEventObject, input?: unknown) {
   return {
-    scheduler: new Scheduler(before, event),
+    scheduler: new Scheduler(before, event, input),
     record: createStepRecord(),
     ended: new Set(before.ended),
     /** The result with which the test ends a child. */
@@ -128,6 +128,7 @@ export class Sandbox {
   /** @param from the actor starts in this snapshot, with the timers and invocations of its states */
   start(input: unknown, from?: AnyMachineSnapshot, enter = resume): AnyMachineSnapshot {
     const { machine } = this.#subject;
+    this.#step = createStep(pendingOf(undefined), undefined, input);
     const event = watchFields(
       { type: STAND_INS.resume },
       describeFieldsOf('the event before it', 'fromState'),
@@ -190,7 +191,7 @@ export class Sandbox {
       withFixedReadings(
         act,
         () => step.scheduler.readClock(),
-        () => (seed ??= findFreeSeed(seeded, before)),
+        () => (seed ??= step.scheduler.seed ?? findFreeSeed(seeded, before)),
         step.record.draws,
       );
     } finally {
@@ -205,7 +206,8 @@ export class Sandbox {
     const restore = this.#host.checkpoint();
     const rewind = this.#toRewind(restore);
     this.#current = rewind;
-    if (seed !== undefined) seeded = recordSeed(seeded, seed, before, after);
+    if (seed !== undefined && step.scheduler.seed === undefined)
+      seeded = recordSeed(seeded, seed, before, after);
     const { timers, scheduled } = step.scheduler.finish(step.record);
     const ended = [...step.ended].filter(
       (id) =>

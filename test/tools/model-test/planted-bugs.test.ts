@@ -2,7 +2,7 @@ import { readdirSync } from 'node:fs';
 import { expect, it } from 'vitest';
 import { type Subject, toOptions } from '../../../bench/models/generators.ts';
 import { execute } from '../../../src/tools/model-test/execute.ts';
-import { parseOptions } from '../../../src/tools/model-test/options.ts';
+import { splitOptions, toTestModel } from '../../../src/tools/model-test/options.ts';
 import { planTours } from '../../../src/tools/model-test/tours.ts';
 import { inModel } from '../../../src/tools/model-test/trail.ts';
 import { searchMachine } from '../../../src/tools/paths/exploration.ts';
@@ -17,12 +17,12 @@ const files = SOAK
 it.for(files)('the default suite of %s finds every planted bug in 1,000 steps', async (file) => {
   const subject: Subject = await import(new URL(file, folder).href);
   const { trails } = inModel(() =>
-    planTours(searchMachine(parseOptions(toOptions(subject, null)).model), undefined),
+    planTours(searchMachine(toTestModel(splitOptions(toOptions(subject, null)))), undefined),
   );
   expect(trails.reduce((sum, { length }) => sum + length, 0)).toBeLessThanOrEqual(1000);
   const passing: (string | null)[] = [];
   for (const bug of [null, ...Object.keys(subject.BUGS)]) {
-    const { harness } = parseOptions(toOptions(subject, bug));
+    const { harness } = splitOptions(toOptions(subject, bug));
     let hasFailed = false;
     for (const trail of trails) hasFailed ||= (await execute(harness, trail)) !== null;
     if (!hasFailed) passing.push(bug);

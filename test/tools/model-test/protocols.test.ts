@@ -15,12 +15,9 @@ it.for(SOAK ? readdirSync(folder).filter((file) => file.endsWith('.ts')) : SAMPL
   '%s passes against itself',
   async (file) => {
     const subject = (await import(new URL(file, folder).href)).default;
-    const roles = subject.roles.map(({ name }: { name: string | null }) => name ?? 'n1');
-    for (const node of [...roles, ...(subject.client ? ['c1'] : [])]) {
-      const limits = SOAK ? {} : { maxSteps: 100 };
-      const { covered } = await testModel({ protocol: subject, node, implementation: subject, ...limits });
-      expect(covered.filter((name) => name.startsWith('transition '))).not.toEqual([]);
-    }
+    const limits = SOAK ? {} : { maxSteps: 300, maxStates: 100 };
+    const { covered } = await testModel({ protocol: subject, implementation: subject, ...limits });
+    expect(covered.filter((name) => name.includes('transition '))).not.toEqual([]);
   },
 );
 
