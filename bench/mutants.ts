@@ -81,8 +81,9 @@ function drawSample(file: string, mutants: readonly Mutant[], { only, perFile, s
 }
 
 /** `testModel` compares with the original, so it must also notice the bugs that no property can express. */
-function countsFor(tool: Tool, name: string): boolean {
-  const label = (labels as Record<string, string[]>)[name]?.[0];
+function countsFor(tool: Tool, file: string, { source, change }: Mutant): boolean {
+  const { label } =
+    labels.find((one) => one.file === file && one.source === source && change.startsWith(one.change)) ?? {};
   return label !== 'harmless' && (label !== 'inexpressible' || tool === 'model');
 }
 
@@ -149,7 +150,7 @@ async function measureFile(file: string, options: Options, dir: string, judge: J
   for (const tool of save ? [] : tools) {
     const usual = await judge.ask({ tool, original, mutant: original, limitSeconds });
     if (usual.verdict === 'fail') throw new Error(`${tool} fails the unchanged ${file}: ${usual.why}`);
-    const bugs = sample.filter(({ name }) => options.only || countsFor(tool, name));
+    const bugs = sample.filter((mutant) => options.only || countsFor(tool, file, mutant));
     const [missed, times]: [string[], number[]] = [[], []];
     for (const { name, module, line, kind, change } of bugs) {
       const { verdict, why, cpuSeconds } = await judge.ask({ tool, original, mutant: module, limitSeconds });

@@ -15,6 +15,8 @@ export type Mutant = {
   readonly line: number;
   /** The change, as `old => new`. */
   readonly change: string;
+  /** The first changed line of the original, without its indentation. `▸` marks where the change begins. */
+  readonly source: string;
   /** The JavaScript of the changed module. */
   readonly code: string;
 };
@@ -44,6 +46,10 @@ export function listMutants(source: string): { readonly code: string; readonly m
     kind,
     line: node.loc!.start.line,
     change: `${code.slice(node.start, node.end)} => ${to}`.replace(/\s+/g, ' '),
+    source: [...source.split('\n')[node.loc!.start.line - 1]!]
+      .toSpliced(node.loc!.start.column, 0, '▸')
+      .join('')
+      .trim(),
     code: code.slice(0, node.start) + to + code.slice(end),
   }));
   return { code, mutants };
