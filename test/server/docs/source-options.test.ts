@@ -5,13 +5,15 @@ import { expect, it, onTestFinished, vi } from 'vitest';
 import type { AnyStateMachine } from 'xstate';
 import { startTestNode } from '../../../src/server/testing/test-node/index.ts';
 
-const PAGE = readFileSync('docs/actors/machines.md', 'utf8');
+const PAGES = ['machines', 'schedules']
+  .map((name) => readFileSync(`docs/actors/${name}.md`, 'utf8'))
+  .join('');
 
-/** Serves the machine under a heading of the guide. `respond` takes the place of the network. */
+/** Serves the machine under a heading of the guides. `respond` takes the place of the network. */
 async function serve(heading: string, type: string, respond: (url: string) => Promise<Response>) {
   const project = mkdtempSync(join(tmpdir(), 'guide-'));
   for (const name of ['package.json', 'node_modules']) symlinkSync(resolve(name), join(project, name));
-  const [, code = ''] = /^```ts\n(.*?)^```$/ms.exec(PAGE.slice(PAGE.indexOf(`### ${heading}`)))!;
+  const [, code = ''] = /^```ts\n(.*?)^```$/ms.exec(PAGES.slice(PAGES.indexOf(`## ${heading}`)))!;
   writeFileSync(join(project, 'machine.ts'), code);
   const [machine] = Object.values(await import(join(project, 'machine.ts')));
   const fetch = vi.spyOn(globalThis, 'fetch').mockImplementation((url) => respond(String(url)));

@@ -12,7 +12,7 @@ import { splitTemporalKind, temporalKindOf } from '../../../client/wire/temporal
  *
  * Without its tabs, the text is the tagged JSON. Without its marks, it is the plain JSON that clients and SQL see. No mark
  * depends on its position, so a local change of a value is a local change of the text.
- * docs/actors/machines.md#why-tagged-json has the reasons.
+ * docs/reference/machines.md#why-tagged-json has the reasons.
  */
 
 /** Begins every tag. A string or a field name that begins with it gets `TAG.escape`. */

@@ -30,7 +30,7 @@ function createCodec(entry: StoredClass): Codec {
 
 /** Returns a codec with the entry that the documentation gives for a library. */
 function readEntry(library: string): Codec {
-  const page = readFileSync('docs/actors/machines.md', 'utf8');
+  const page = readFileSync('docs/reference/machines.md', 'utf8');
   const [, entry] = new RegExp(`^\\| ${library} .*\\| \`(.*)\` *\\|$`, 'm').exec(page)!;
   const scope = { dayjs, DateTime, Decimal, ObjectId };
   return createCodec(new Function(...Object.keys(scope), `return ${entry}`)(...Object.values(scope)));

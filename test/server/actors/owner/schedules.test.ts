@@ -6,9 +6,9 @@ import * as xstate from 'xstate';
 import { type AnyStateMachine, fromPromise } from 'xstate';
 import { MemoryOwner } from '../memory-owner.ts';
 
-/** Runs the example of the section "Schedules" in docs/actors/machines.md. */
+/** Runs the example of the section "Repeat a job" in docs/actors/schedules.md. */
 const [, EXAMPLE = ''] =
-  /## Schedules.*?```ts\n(.*?)```/s.exec(readFileSync('docs/actors/machines.md', 'utf8')) ?? [];
+  /## Repeat a job.*?```ts\n(.*?)```/s.exec(readFileSync('docs/actors/schedules.md', 'utf8')) ?? [];
 const require = createRequire(import.meta.url);
 
 async function start(source: string) {
