@@ -16,8 +16,8 @@ import { type MachineName, nameMachines } from './machine-names.ts';
 import { buildChain, isLaterVersion, type Migrate, type MigrationChain } from './migration.ts';
 import { type ChildRecord, nameOf, splitName } from './record.ts';
 import { readSchemas, type Schemas } from './schemas.ts';
-import { assignCounters, type Counters } from './shared-limits.ts';
-import { checkSources, type DefinedSource, type SourceOptions } from './sources.ts';
+import { assignCounters } from './shared-limits.ts';
+import { type Counters, checkSources, type DefinedSource, type SourceOptions } from './sources.ts';
 import { Codec, type StoredClass } from './values.ts';
 import {
   findInvokedLogic,

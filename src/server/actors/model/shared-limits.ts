@@ -1,25 +1,12 @@
 import type { AnyActorLogic } from 'xstate';
 import { hash } from '../../../core/util/hash.ts';
 import { UsageError } from '../../../core/util/usage.ts';
-import type { SourceOptions } from './sources.ts';
+import type { Counter, Counters, SourceOptions } from './sources.ts';
 
 /**
  * Decides which sources share a `rate` and a `concurrency`. A deploy can change that, so a count is stored together with
  * the names of all that share it. A later limit continues every count with which it has a name in common.
  */
-
-/** One count of starts or of running attempts. */
-export type Counter = {
-  /** The only name, or else `#` and a number that is derived from all names. */
-  readonly id: string;
-  /** The names of its sources, and its `limitName`. */
-  readonly names: readonly string[];
-  /** What its sources may have been called before a deploy. Unrelated sources can have the same former name. */
-  readonly formerNames: readonly string[];
-};
-
-/** Sources with the same `concurrency` counter wait in one queue. Several queues can share a `rate` counter. */
-export type Counters = { readonly concurrency: Counter; readonly rate: Counter };
 
 export type NamedSource = {
   readonly name: string;

@@ -5,7 +5,6 @@ import { isPrimitive } from '../../../core/util/containers.ts';
 import { describeNonNumber } from '../../../core/util/milliseconds.ts';
 import { inWords, UsageError } from '../../../core/util/usage.ts';
 import { isFields } from '../../../core/wire/values.ts';
-import type { Counters } from './shared-limits.ts';
 import { detectInvocationKind } from './xstate.ts';
 
 /**
@@ -69,6 +68,19 @@ export type SourceOptions = {
   /** The upper limit on a delay that doubles. Default: 60,000, or `backoffMs` if that is larger. */
   readonly maxBackoffMs?: number;
 };
+
+/** One count of starts or of running attempts. See shared-limits.ts. */
+export type Counter = {
+  /** The only name, or else `#` and a number that is derived from all names. */
+  readonly id: string;
+  /** The names of its sources, and its `limitName`. */
+  readonly names: readonly string[];
+  /** What its sources may have been called before a deploy. Unrelated sources can have the same former name. */
+  readonly formerNames: readonly string[];
+};
+
+/** Sources with the same `concurrency` counter wait in one queue. Several queues can share a `rate` counter. */
+export type Counters = { readonly concurrency: Counter; readonly rate: Counter };
 
 /** An actor logic that a machine invokes or spawns, with its options. Only the executor has it. */
 export type DefinedSource = SourceOptions & {

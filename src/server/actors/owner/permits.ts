@@ -1,5 +1,5 @@
 import type { Rate } from '../../../client/wire/waits.ts';
-import type { Counters } from '../model/shared-limits.ts';
+import type { Counters } from '../model/sources.ts';
 
 /** Asks to start an attempt within the `concurrency` and the `rate` of a source, or of one of its concurrency keys. */
 export type PermitRequest = {

@@ -1,6 +1,5 @@
 import { hash } from '../../../core/util/hash.ts';
-import type { Counter } from '../model/shared-limits.ts';
-import type { Source } from '../model/sources.ts';
+import type { Counter, Source } from '../model/sources.ts';
 import { MAX_SKEW_MS, type OwnerDependencies } from './ports.ts';
 
 /** The number of starts in an interval that ends at `endMs`, on the wall clock of the owner that has counted them. */
