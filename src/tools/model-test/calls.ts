@@ -1,3 +1,4 @@
+import { isObject } from '../../core/util/containers.ts';
 import { counted } from '../../core/util/format.ts';
 import { copyData } from './copy.ts';
 import { describeDifference, findDifference, show } from './difference.ts';
@@ -22,7 +23,7 @@ type Outputs = { readonly [actor: string]: readonly unknown[] };
 /** The calls that an implementation makes to its stubs on one path, and the calls of the machine that they stand for. */
 export class Calls {
   /** The errors with which the path has ended calls. */
-  readonly errors = new Set<unknown>();
+  readonly #errors = new Set<unknown>();
   readonly #used = new Set<string>();
   #unmatched: Call[] = [];
   /** By the actor and the number of the machine's call. */
@@ -40,6 +41,13 @@ export class Calls {
   /** How many calls the current step has started. */
   get newCount(): number {
     return this.#unmatched.length;
+  }
+
+  /** Whether an error is the failure of a call, or has one among its causes. */
+  isPassedOn(error: unknown): boolean {
+    const chain = new Set([error]);
+    for (const one of chain) if (isObject(one) && 'cause' in one) chain.add(one.cause);
+    return !chain.isDisjointFrom(this.#errors);
   }
 
   /** Notes that the implementation has a stub for an actor, so that its calls count even if it is no promise. */
@@ -63,7 +71,7 @@ export class Calls {
     if (step!.kind === 'result') call.resolve(copyData(step!.output));
     if (step!.kind !== 'failure') return null;
     const error = copyData(step!.error);
-    this.errors.add(error);
+    this.#errors.add(error);
     call.reject(error);
     return null;
   }

@@ -53,9 +53,15 @@ export function findDifference(subject: string, expected: unknown, actual: unkno
     if (isPlain(expected) || isPlain(actual))
       return compareFields(expected, actual, here) ?? verdict(listFields(expected).length > 0);
     const isHidden = hasHiddenState(expected) || hasHiddenState(actual);
-    const { equals } = asObject(expected);
-    if (isHidden && typeof equals === 'function' && expected.constructor === actual.constructor)
-      return verdict(equals.call(expected, actual) === true);
+    const { equals, toJSON } = asObject(expected);
+    if (typeof equals === 'function' && expected.constructor === actual.constructor) {
+      if (isHidden) return verdict(equals.call(expected, actual) === true);
+      // Fields may be caches, as in Luxon. `equals` alone would not do, because an entity compares only its id.
+      if (typeof toJSON === 'function' && equals.call(expected, actual) === true) {
+        const json: unknown = toJSON.call(expected);
+        if (json !== expected && fits(json, toJSON.call(actual))) return null;
+      }
+    }
     const names = [expected, actual].flatMap(Object.getOwnPropertyNames);
     const found = compareFields(expected, actual, here, kind === 'Error' ? ERROR_FIELDS : names);
     if (found !== null) return found;
@@ -140,5 +146,8 @@ export function describeDifference(subject: string, expected: unknown, actual: u
 /** A value on one line. */
 export function show(value: unknown): string {
   const text = inspect(value, { depth: 6, breakLength: Number.POSITIVE_INFINITY, compact: true });
+  // Node does not show the content of the forms and URLs of a DOM such as jsdom.
+  const content = isObject(value) && text.endsWith(' {}') ? contentOf(value) : undefined;
+  if (content !== undefined) return `${text.slice(0, -2)}${show(content)}`;
   return truncated(text.replace(/\n\s*at .*/g, '').replace(/\n\s*/g, ' '), 500);
 }

@@ -14,6 +14,8 @@ import { createStuckError, isThenable, MAX_REAL_WAIT_MS, startStopwatch } from '
 const MAX_BLOCKED_MS = 3000;
 /** How long a step waits for `send`: with a sign of real work, without one, and if a later step may end it, too. */
 const SEND_MS = { real: 10_000, idle: 1000, slow: 500 };
+/** A `stop` that takes longer may be waiting for the open calls, as a server does for its requests. */
+const DRAIN_MS = 50;
 
 /** A call of one of the test's functions. */
 type Followed = {
@@ -32,10 +34,11 @@ export class LocalSession implements Session {
   readonly #functions: Functions;
   readonly #run: TestRun;
   readonly #calls: Calls;
+  #hasEndedCalls = false;
   #started: { readonly app: unknown } | undefined;
   /** What the promises of `send` have rejected with. */
   readonly #thrown: unknown[] = [];
-  /** The calls of `send` that their steps have left behind without a reason, and the types of their events. */
+  /** The calls of `send` that their steps have left behind while no call was open, and the types of their events. */
   readonly #lingering = new Map<Followed, string>();
 
   constructor(functions: Functions, run: TestRun, calls: Calls) {
@@ -63,7 +66,7 @@ export class LocalSession implements Session {
     if (followed.isOver) return;
     // A method may pass the failure of a request on to its caller.
     (followed.result as Promise<unknown>).catch(
-      (error) => calls.errors.has(error) || this.#thrown.push(error),
+      (error) => calls.isPassedOn(error) || this.#thrown.push(error),
     );
     await this.time.wait(0);
     const hasReason = () => calls.isAnyOpen || this.time.hasTimers;
@@ -80,9 +83,8 @@ export class LocalSession implements Session {
     }
     if (followed.isOver) return;
     this.hasHurried = true;
-    if (hasReason()) return;
-    run.doesSendLinger = true;
-    this.#lingering.set(followed, event.type);
+    if (!calls.isAnyOpen) this.#lingering.set(followed, event.type);
+    run.doesSendLinger ||= !hasReason();
   }
 
   async wait(waitMs: number): Promise<void> {
@@ -106,7 +108,7 @@ export class LocalSession implements Session {
 
   listCauses(): string[] {
     const type = [...this.#lingering].findLast(([{ isOver }]) => !isOver)?.[1];
-    const stuck = `The promise that \`send\` has returned for the step "${type}" has not settled, so the path has gone on without it.`;
+    const stuck = `The promise that \`send\` has returned for the step "${type}" has not settled, so the path has gone on without it. A timer that \`send\` starts fires only when the path waits.`;
     return [...(type === undefined ? [] : [stuck]), ...this.#run.work.listCauses()];
   }
 
@@ -121,7 +123,8 @@ export class LocalSession implements Session {
       // React, for one, renders nothing more until the immediate of its unmount has run.
       await this.time.wait(0);
     }
-    this.#checkRejections();
+    // The path has not chosen those results, so what follows from them says nothing about the machine.
+    if (!this.#hasEndedCalls) this.#checkRejections();
   }
 
   /** Calls a function. If it returns a thenable, as a lazy query is, its `then` runs once, and in the simulation. */
@@ -154,6 +157,10 @@ export class LocalSession implements Session {
           limitMs,
           'It must not wait for a stub, for a timer of the implementation or for an event, because only later steps end those',
         );
+      if (name === 'stop' && this.#calls.isAnyOpen && readWaitedMs() > DRAIN_MS) {
+        this.#hasEndedCalls = true;
+        this.time.run(() => this.#calls.endAll());
+      }
       this.time.fireOverdue(startMs);
     }
     return followed.result;

@@ -1,6 +1,7 @@
 import { durationText } from '../../core/runtime/introspection/labels.ts';
 import { stateText } from '../../core/runtime/plain-data.ts';
 import { asObject } from '../../core/util/containers.ts';
+import { formatNumber } from '../../core/util/format.ts';
 import { attempt, MAX_TIMERS_PER_WAIT, namesOf } from '../paths/moment.ts';
 import type { PendingTimer } from './session.ts';
 import { replay } from './shrink.ts';
@@ -10,21 +11,42 @@ import { inModel, type Trail } from './trail.ts';
 const LAST_TICK = 100;
 /** The paths for timers that stay pending in later states get as many steps as the planned ones, or else so many. */
 const MIN_LATER_STEPS = 50;
+/** How often repeating timers may fire during the long waits of one test. A week beside an interval of a second fits. */
+const MAX_TICKS = 700_000;
 
-type Sighting = { readonly trail: Trail; readonly timer: PendingTimer; readonly isBasic: boolean };
+type Sighting = {
+  readonly trail: Trail;
+  readonly timer: PendingTimer;
+  readonly isBasic: boolean;
+  /** All timers that are pending after the step. */
+  readonly pending: readonly PendingTimer[];
+};
+
+/** Whether the wait for a timer is cheap, even if each pending timer turns out to repeat. */
+function isShort({ trail, timer, pending }: Sighting): boolean {
+  return countTicks(pending, timer.dueMs - trail.moment.nowMs) <= MAX_TIMERS_PER_WAIT;
+}
+
+/** How often the fastest of some repeating timers fires during a wait. */
+function countTicks(timers: readonly PendingTimer[], waitMs: number): number {
+  return waitMs / Math.max(1, Math.min(...timers.map(({ delayMs }) => delayMs)));
+}
 
 /**
  * The timers that an implementation has and its machine lacks. The planned paths wait only for the machine's timers, so
  * further paths wait for each of these: after the step that starts it, and in each other state in which it is pending.
  */
 export class OwnTimers {
-  /** The timers for which the machine cannot wait, as entries of `uncovered`. */
+  /** The timers for which no path can wait, as entries of `uncovered`. */
   readonly uncovered = new Set<string>();
   /** The shortest path to each kind of timer in each state. Null once a path has waited for it. */
   readonly #sightings = new Map<string, Sighting | null>();
   /** The keys of the timers after the last step, with their due times. */
   #latest: (readonly [key: string, dueMs: number])[] = [];
   #areAllPlannedTaken = false;
+  /** The delays of the timeouts that start again when they fire. */
+  readonly #chainedMs = new Set<number>();
+  #ticksLeft = MAX_TICKS;
 
   /** Notes the timers that are pending after a step, and those that were before it. */
   note(trail: Trail, timers: readonly PendingTimer[], before: readonly PendingTimer[]): void {
@@ -33,15 +55,15 @@ export class OwnTimers {
       if (trail.step?.kind === 'wait' && ms === nowMs) this.#sightings.set(key, null);
     const own = timers.filter((timer) => !dueMs.values().some((ms) => ms === timer.dueMs));
     if (own.length === 0) return;
-    const tickMs = Math.min(...timers.flatMap(({ repeats, delayMs }) => (repeats ? [delayMs] : [])));
     const state = JSON.stringify(trail.state.value);
     for (const timer of own) {
       const isSame = (old: PendingTimer) =>
         old.delayMs === timer.delayMs && (old.dueMs === timer.dueMs || (old.repeats && timer.repeats));
       const isNew = !before.some(isSame);
       const isBasic = isNew && !this.#areAllPlannedTaken;
-      // Such a path would take long, because an interval ticks all the time.
-      if (!isBasic && timer.dueMs > MAX_TIMERS_PER_WAIT * tickMs) continue;
+      if (before.some((old) => old.delayMs === timer.delayMs && old.dueMs <= nowMs && !old.repeats))
+        this.#chainedMs.add(timer.delayMs);
+      if (!isBasic && this.#countTicks(timers, timer.dueMs) > MAX_TIMERS_PER_WAIT) continue;
       // Jitter gives one timer many delays.
       const key = `${state} ${Math.round(2 * Math.log2(timer.delayMs))}`;
       const basicKey = `${key} ${trail.visits.map(namesOf).join() || asObject(asObject(trail.step).event).type}`;
@@ -50,7 +72,7 @@ export class OwnTimers {
       for (const one of isBasic ? [key, basicKey] : [key]) {
         const known = this.#sightings.get(one);
         if (known === undefined || (known !== null && trail.length < known.trail.length))
-          this.#sightings.set(one, { trail, timer, isBasic: one !== key });
+          this.#sightings.set(one, { trail, timer, isBasic: one !== key, pending: timers });
       }
     }
   }
@@ -66,11 +88,13 @@ export class OwnTimers {
       MIN_LATER_STEPS,
       planned.reduce((sum, { length }) => sum + length, 0),
     );
-    for (const isBasic of [true, false])
+    // The short waits come first, because they show which timeouts repeat.
+    const rankOf = (one: Sighting) => (one.isBasic ? Number(!isShort(one)) : 2);
+    for (const rank of [0, 1, 2])
       for (const [key, sighting] of this.#sightings) {
-        if (sighting?.isBasic !== isBasic) continue;
+        if (sighting === null || rankOf(sighting) !== rank) continue;
         this.#sightings.set(key, null);
-        const { trail, timer } = sighting;
+        const { trail, timer, isBasic } = sighting;
         const times = taken.getOrInsert(trail, new Set());
         if (times.has(timer.dueMs) || (!isBasic && trail.length >= left)) continue;
         times.add(timer.dueMs);
@@ -83,7 +107,9 @@ export class OwnTimers {
 
   /** Repeats a planned path with a wait for each timer that it starts. A path for each would repeat its beginning. */
   #insertWaits(end: Trail): Trail[] {
-    const open = [...this.#sightings.values()].filter((one) => one?.isBasic && !one.timer.repeats);
+    const open = [...this.#sightings.values()].filter(
+      (one) => one?.isBasic && !one.timer.repeats && isShort(one),
+    );
     const byTrail = Map.groupBy(open, (one) => one!.trail);
     const trails = end.list();
     const waitsOf = (trail: Trail) => {
@@ -99,16 +125,35 @@ export class OwnTimers {
     return [inModel(() => replay([trails[0]!, steps.slice(1)]))];
   }
 
-  #waitFor({ trail, timer: { dueMs, delayMs, repeats }, isBasic }: Sighting): Trail | null {
-    const waitsMs = [dueMs - trail.moment.nowMs, ...(repeats && isBasic ? [(LAST_TICK - 1) * delayMs] : [])];
+  #countTicks(pending: readonly PendingTimer[], waitMs: number): number {
+    return countTicks(
+      pending.filter(({ repeats, delayMs }) => repeats || this.#chainedMs.has(delayMs)),
+      waitMs,
+    );
+  }
+
+  #waitFor({ trail, timer: { dueMs, delayMs, repeats }, isBasic, pending }: Sighting): Trail | null {
+    const skip = (reason: string) => {
+      const state = stateText(trail.state.value) || 'its only state';
+      if (isBasic)
+        this.uncovered.add(
+          `the implementation's timer of ${durationText(delayMs)} in ${state}, because ${reason}`,
+        );
+      return null;
+    };
+    const [firstMs, lastMs] = [dueMs - trail.moment.nowMs, (LAST_TICK - 1) * delayMs];
+    const ticks = this.#countTicks(pending, firstMs);
+    const isLong = ticks > MAX_TIMERS_PER_WAIT;
+    if (isLong && (!isBasic || ticks > this.#ticksLeft))
+      return skip(`its repeating timers would fire ${formatNumber(Math.round(ticks))} times during the wait`);
+    const hasLastTick = repeats && isBasic && this.#countTicks(pending, lastMs) <= MAX_TIMERS_PER_WAIT;
     let end = trail;
     const obstacle = attempt(() => {
-      for (const waitMs of waitsMs) end = inModel(() => end.take({ kind: 'wait', waitMs }));
+      for (const waitMs of hasLastTick ? [firstMs, lastMs] : [firstMs])
+        end = inModel(() => end.take({ kind: 'wait', waitMs }));
     });
-    if (obstacle && end === trail && isBasic)
-      this.uncovered.add(
-        `the implementation's timer of ${durationText(delayMs)} in ${stateText(trail.state.value) || 'its only state'}, because the machine cannot wait for it: ${obstacle.message}`,
-      );
-    return end === trail ? null : end;
+    if (end === trail) return skip(`the machine cannot wait for it: ${obstacle?.message}`);
+    if (isLong) this.#ticksLeft -= ticks;
+    return end;
   }
 }

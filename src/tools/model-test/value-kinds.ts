@@ -58,9 +58,11 @@ function inspectClass(prototype: object): ClassTraits {
     const type: unknown = asObject(prototype).constructor;
     const source = typeof type === 'function' ? Function.prototype.toString.call(type) : '';
     const { hasPrivateField, isStateless } = inspectClass(parent);
+    // A function without any method is a mere marker, as the owner of a node is in Immutable.js.
+    const hasNoMethod = Reflect.ownKeys(prototype).length === 1 && !source.includes('[native code]');
     return {
       hasPrivateField: hasPrivateField || PRIVATE_FIELD.test(source),
-      isStateless: isStateless && source.startsWith('class') && !/\bthis\b/.test(source),
+      isStateless: isStateless && (source.startsWith('class') || hasNoMethod) && !/\bthis\b/.test(source),
     };
   });
 }

@@ -36,6 +36,19 @@ class Item {
     this.count = count;
   }
 }
+class Entity extends Item {
+  equals() {
+    return true;
+  }
+  toJSON() {
+    return { count: this.count };
+  }
+}
+let uses = 0;
+class Cached extends Entity {
+  readonly cache = uses++;
+}
+function Marker() {}
 class Idle {}
 class Busy {}
 class HttpError extends Error {}
@@ -87,6 +100,9 @@ describe('the equality', () => {
     ['an instance', (count) => new Item(count)],
     ['a hidden property', (value) => Object.defineProperty(new Item(0), 'id', { value })],
     ['an instance without state', (kind) => (kind === 1 ? new Idle() : new Busy())],
+    ['an entity whose `equals` ignores a field', (count) => new Entity(count)],
+    ['a value with a cache', (count) => new Cached(count)],
+    ['a marker without state', (count) => ({ count, owner: Reflect.construct(Marker, []) })],
     ['an instance with `equals`', (cents) => new Amount(cents)],
   ])('is exact for %s', async ([, make]) => {
     for (const compare of Object.values(PLACES)) {
@@ -112,6 +128,12 @@ describe('the equality', () => {
     await expect(
       PLACES.read!(new URLSearchParams('a=1&a=2'), new URLSearchParams('a=2&a=1')),
     ).rejects.toThrow('They differ');
+  });
+
+  it('shows the content of a URL that Node cannot print, as that of jsdom', async () => {
+    const toUrl = (href: string) =>
+      Object.create({ constructor: class URL {}, [Symbol.toStringTag]: 'URL', toString: () => href });
+    await expect(PLACES.read!(toUrl('/a'), toUrl('/b'))).rejects.toThrow(/machine: .*'\/a'\n.*'\/b'/);
   });
 
   it('agrees with Node on the values that Node can compare', () => {

@@ -75,6 +75,35 @@ describe("the implementation's own timers", () => {
     expect(await countSteps(100)).toBeLessThan(15 * (await countSteps(10)));
   });
 
+  it.for<[string, (delayMs: number) => unknown]>([
+    ['an interval', (delayMs) => setInterval(() => {}, delayMs)],
+    [
+      'a timeout that starts again',
+      function repeat(delayMs) {
+        setTimeout(repeat, delayMs, delayMs);
+      },
+    ],
+  ])('are listed as uncovered if %s would fire millions of times during the wait', async ([, repeat]) => {
+    const start = () => {
+      setTimeout(() => {}, 20 * 86_400_000);
+      setInterval(() => {}, 60_000);
+      repeat(16);
+      return { status: 'off' };
+    };
+    const { uncovered } = await testLamp(() => {}, { start });
+    expect(uncovered).toEqual([expect.stringMatching(/in off, because .* would fire 108,000,000 times/)]);
+  });
+
+  it('fire after a long wait beside an interval', async () => {
+    const start = () => {
+      const app = { status: 'off' };
+      setInterval(() => {}, 1000);
+      setTimeout(spoil, 4 * 3_600_000, app);
+      return app;
+    };
+    expect(failingSteps(await failureOf(testLamp(() => {}, { start })))).toBe('wait 4 h');
+  });
+
   it('are listed if they are pending after `stop`, and pass if they do no harm', async () => {
     const { uncovered, report } = await testLamp(() => setInterval(() => {}, 2000), { stop() {} });
     expect([uncovered, report]).toEqual([
@@ -226,6 +255,26 @@ describe('a step', () => {
   });
 });
 
+it('a method may pass on the failure of a stub as a cause, but no other error', async () => {
+  const test = (wrap: (cause: unknown) => Error) =>
+    testModel({
+      machine: create({
+        initial: 'idle',
+        states: { idle: { on: { pay: 'paying' } }, paying: { invoke: { src: 'charge', onError: {} } } },
+      }),
+      steps: [
+        { kind: 'event', event: { type: 'pay' } },
+        { kind: 'failure', actor: 'charge' },
+      ],
+      start: ({ stubs }) => stubs,
+      send: (stubs) => stubs.charge!().catch((cause) => Promise.reject(wrap(cause))),
+      read: () => null,
+      expected: () => null,
+    });
+  await test((cause) => new Error('unpaid', { cause: new Error('offline', { cause }) }));
+  await expect(test(() => new TypeError('a slip'))).rejects.toThrow('The implementation throws: a slip');
+});
+
 describe.concurrent('every wait ends', () => {
   const dialog = create({
     initial: 'idle',
@@ -253,6 +302,24 @@ describe.concurrent('every wait ends', () => {
     await expect(testDialog('idle')).rejects.toThrow(
       '`send` has returned for the step "remove" has not settled',
     );
+  });
+
+  it('a difference names the `send` that waits for a simulated timer', async () => {
+    const steps = [{ kind: 'event', event: { type: 'flip' } }];
+    await expect(testLamp(() => {}, { send: () => sleep(5), steps })).rejects.toThrow(
+      'A timer that `send` starts fires only when the path waits',
+    );
+  });
+
+  it('`stop` may wait for the open calls, as a server does for its requests', async () => {
+    const { paths } = await testModel({
+      machine: create({ invoke: { src: 'charge' } }),
+      steps: [{ kind: 'wait', waitMs: 1 }],
+      start: ({ stubs }) => ({ drained: stubs.charge!().then(() => stubs.charge!()) }),
+      read: () => ({}),
+      stop: ({ drained }) => drained,
+    });
+    expect(paths).toBe(1);
   });
 
   it('an error names a `read` that is stuck, and its step', async () => {
