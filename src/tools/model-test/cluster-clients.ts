@@ -56,7 +56,8 @@ export class ClusterClients {
     const load = Array.from({ length: count }, (_, client) =>
       this.#perform(clients, client, this.#listCalls(clients, client, client === 0, prng)),
     );
-    return [...scripted, ...load];
+    const optional = this.workload.optionalRequest && prng.chance(0.5) ? [this.#playOptional(prng)] : [];
+    return [...scripted, ...load, ...optional];
   }
 
   #createLoad(prng: Prng, keys: number, count: number): Clients {
@@ -90,6 +91,17 @@ export class ClusterClients {
       const isMalformed =
         typeof reply !== 'string' && replyProblem(this.workload.replies, call.request.type, reply, call.node);
       clients.ended(client, call, isMalformed ? 'malformed reply' : reply);
+    }
+  }
+
+  /** The requests that the load does not need, such as `kv_merge`. Each depends on the replies before it. */
+  *#playOptional(prng: Prng): Client {
+    const exchanges = this.workload.optionalRequest!.play();
+    const node = prng.pick(this.#servers);
+    for (let next = exchanges.next(); !next.done;) {
+      const reply = yield { node, request: next.value.request };
+      if (typeof reply === 'string' || reply.type === 'error') return;
+      next = exchanges.next(reply);
     }
   }
 

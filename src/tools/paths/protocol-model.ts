@@ -45,8 +45,8 @@ export function toNodeModel({ protocol, node, ...options }: ProtocolModel): Sear
   return createNodeModels(protocol)(name, options);
 }
 
-export function listNodes({ roles }: ProtocolDefinition): string[] {
-  return nameNodes(countMembers(roles));
+export function listNodes({ roles, nodeCount }: ProtocolDefinition): string[] {
+  return nameNodes(nodeCount ?? countMembers(roles));
 }
 
 /** The node or client that the option `node` names. @throws TypeError if it names nothing, or is needed */
