@@ -4,7 +4,7 @@ import pg from 'pg';
 import { assertEvent, assign, fromPromise, setup } from 'xstate';
 import { z } from 'zod';
 
-/** A subscription that is billed each month, and paid through webhooks. See docs/first-app.md#a-billing-back-end. */
+/** A subscription that is billed each month, and paid through webhooks. See examples/billing/README.md. */
 
 export type Actors = { subscription: typeof subscription };
 

@@ -1,4 +1,4 @@
-// Converts files in parallel, with one child machine for each. See docs/first-app.md.
+// Converts files in parallel, with one child machine for each. See examples/fan-out/README.md.
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { DurableMeta } from 'actorum/node';
 import { assign, enqueueActions, fromPromise, sendParent, setup } from 'xstate';

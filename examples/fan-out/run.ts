@@ -1,4 +1,4 @@
-// Starts a batch, prints its progress, and waits for the result. See docs/first-app.md.
+// Starts a batch, prints its progress, and waits for the result. See examples/fan-out/README.md.
 import { connect } from 'actorum/client';
 import { toPromise } from 'xstate';
 import type { batch } from './batch.ts';

@@ -7,7 +7,7 @@ import type { Recipe } from './workspace.ts';
 const GUIDES = {
   'docs/getting-started.md': 'npx vitest run --testTimeout 60000 --dir examples/order',
   'docs/reference/paths.md': 'npx tsx turnstile.test.ts',
-  'docs/first-app.md': 'npx vitest run --testTimeout 60000 --dir examples/billing',
+  'examples/billing/README.md': 'npx vitest run --testTimeout 60000 --dir examples/billing',
   'examples/agent/README.md': 'npx vitest run --testTimeout 60000 --dir examples/agent',
 };
 
