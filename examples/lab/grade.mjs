@@ -1,4 +1,4 @@
-// Grades each file in submissions/. Save it as grade.test.mjs: see docs/check-a-protocol.md#grade-a-lab.
+// Grades each file in submissions/. Save it as grade.test.mjs: see docs/script-tests.md#grade-a-lab.
 import { readdirSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { assertOk, protocol, simulate, startSearch, startTestCluster } from 'actorum/testing';

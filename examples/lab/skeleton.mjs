@@ -1,4 +1,4 @@
-// The file that students start from: see docs/check-a-protocol.md#grade-a-lab.
+// The file that students start from: see docs/script-tests.md#grade-a-lab.
 import { protocol, reply } from 'actorum/protocol';
 import { setup } from 'xstate';
 

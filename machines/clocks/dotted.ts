@@ -12,7 +12,7 @@ import { type VersionVector, vectorOf } from './version-vector.ts';
  *
  * The conflict store cannot meet these conditions: a replica may lose its memory, and a client may have read only one
  * sibling. So it does not use this type, but machines/register/versions.ts
- * (docs/conflict-store.md#why-each-node-has-several-actors).
+ * (docs/design/conflict-store.md#why-each-node-has-several-writers).
  */
 export type DottedSet<V> = readonly DottedEntry<V>[];
 

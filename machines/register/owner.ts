@@ -13,7 +13,7 @@ import { isWildcard, type Lineage, parseActor } from './lineage.ts';
  * - On a single node, the actors are its clients. From the 17th client of a key on, they are the node itself: `n1`,
  *   `n1/2` and so on. Each actor counts its events of the key.
  *
- * docs/conflict-store.md#why-each-node-has-several-actors gives the reasons.
+ * docs/design/conflict-store.md#why-each-node-has-several-writers gives the reasons.
  */
 export type Owner = {
   readonly node: string;

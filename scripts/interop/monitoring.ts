@@ -62,7 +62,7 @@ export const opentelemetry: Recipe = {
     const { host, bodies } = await startCollector(workspace);
     const database = await PostgresServer.start();
     workspace.defer(() => void database.end());
-    workspace.write('tracing.mjs', readBlock('operate.md', 'NodeSDK'));
+    workspace.write('tracing.mjs', readBlock('monitor.md', 'NodeSDK'));
     workspace.write('job.mts', JOB);
     const { url } = await startNode(workspace, `actorum serve --actors job.mts --store ${database.url}`, {
       NODE_OPTIONS: '--import ./tracing.mjs',

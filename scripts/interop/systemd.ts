@@ -5,7 +5,7 @@ import { join, resolve } from 'node:path';
 import { readBlock } from './application.ts';
 import { eventually, type Recipe, type Workspace } from './workspace.ts';
 
-/** The steps of docs/deploy.md on three machines, each of which is a systemd in namespaces of its own. Needs root. */
+/** The steps of docs/deploy.md and docs/run-as-a-service.md on three machines, each of which is a systemd in namespaces of its own. Needs root. */
 
 const NUMBERS = [1, 2, 3];
 const TOKEN = 'a1'.repeat(32);
@@ -69,10 +69,10 @@ async function install(workspace: Workspace, { pid, run, runOnline, adapt }: Mac
     '-c',
     `cp ${files} /proc/${pid}/root/root/ && cp ${workspace.settings.node} /proc/${pid}/root/usr/local/bin/node`,
   ]);
-  await runOnline(adapt(readBlock('deploy.md', 'useradd')));
+  await runOnline(adapt(readBlock('run-as-a-service.md', 'useradd')));
   await run('cat > /etc/actorum.json', adapt(readBlock('deploy.md', '"manual-init"')));
-  await run('cat > /etc/systemd/system/actorum.service', readBlock('deploy.md', '[Unit]'));
-  await run(readBlock('deploy.md', 'systemctl enable'));
+  await run('cat > /etc/systemd/system/actorum.service', readBlock('run-as-a-service.md', '[Unit]'));
+  await run(readBlock('run-as-a-service.md', 'systemctl enable'));
 }
 
 export const systemd: Recipe = {
@@ -97,7 +97,7 @@ export const systemd: Recipe = {
 
     await workspace.check('three services form a cluster, and none runs as root', async () => {
       for (const number of NUMBERS) await eventually(() => curl(number, '/health'));
-      await first.run(readBlock('deploy.md', '.bin/actorum admin init'));
+      await first.run(readBlock('run-as-a-service.md', '.bin/actorum admin init'));
       await eventually(() => curl(2, '/kv/greeting -X PUT -d 7'));
       await expectGreeting();
       assert.equal(await first.run(`stat -c %U /proc/${await first.show('MainPID')}`), 'actorum');

@@ -77,7 +77,7 @@ export const pnpm: Recipe = {
 /** Runs the commands of the Dockerfile without a container. The workspace stands for its working directory. */
 export const deploy: Recipe = {
   async run(workspace) {
-    const dockerfile = readBlock('deploy.md', 'ENTRYPOINT');
+    const dockerfile = readBlock('run-as-a-service.md', 'ENTRYPOINT');
     const [, install = ''] = /^RUN (npm .*?) &&/m.exec(dockerfile) ?? [];
     const [, entrypoint = ''] = /^ENTRYPOINT (.*)/m.exec(dockerfile) ?? [];
     await workspace.run('sh', ['-c', install.replace('/tmp/actorum-*.tgz', workspace.settings.tarball)]);

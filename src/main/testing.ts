@@ -6,7 +6,7 @@
  * - `protocol` makes your chart the node of a distributed protocol: docs/first-protocol.md.
  * - `startTestCluster` runs a protocol under faults that your test scripts: docs/protocol-reference.md.
  * - `simulate` runs a protocol under random faults: docs/protocol-reference.md.
- * - `startSearch` searches a protocol in stages: docs/check-a-protocol.md#grade-a-lab.
+ * - `startSearch` searches a protocol in stages: docs/script-tests.md#grade-a-lab.
  * - `testModel` tests an implementation against its machine, and `pathsOf` lists a machine's paths: docs/test-your-machines.md.
  * - `checkLinearizability` and the other checkers verify recorded histories: docs/test-a-cluster.md.
  *

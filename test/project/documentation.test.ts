@@ -106,7 +106,7 @@ it('derives anchors from headings as GitHub does', () => {
 it('lists every guide in the table of contents, from which the site builds its sidebar', () => {
   const contents = readFileSync(join(ROOT, 'docs/README.md'), 'utf8');
   const listed = [...contents.matchAll(/^- \[.+?\]\((.+?)\)/gm)].map(([, link]) => `docs/${link}`);
-  const guides = PAGES.filter((page) => /^docs\/(actors\/)?[a-z-]+\.md$/.test(page));
+  const guides = PAGES.filter((page) => /^docs\/((actors|reference|design)\/)?[a-z-]+\.md$/.test(page));
   expect(guides.filter((page) => !listed.includes(page))).toEqual([]);
 });
 

@@ -5,7 +5,7 @@ import { type Fields, isCount, isFields } from '../wire/values.ts';
 
 /**
  * In six workloads, Maelstrom closes a client that has had no reply for 5 s, and it never again reads a node that writes
- * to a closed client. So a node sends these clients nothing that may be 5 s late (docs/protocol.md#late-replies).
+ * to a closed client. So a node sends these clients nothing that may be 5 s late (docs/reference/messages.md#late-replies).
  */
 
 const CLOSING_WORKLOADS: readonly Workload[] = [

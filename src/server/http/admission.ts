@@ -13,7 +13,7 @@ import { type OpenResponses, READ_BYTES } from './open-responses.ts';
 import { estimateParsedBytes, MIN_COUNTED_LENGTH, ParsedBodies } from './parsed-bodies.ts';
 import { Turns } from './turns.ts';
 
-/** The hooks that bound the memory and the time of a request before it is authorized. See docs/access.md#why. */
+/** The hooks that bound the memory and the time of a request before it is authorized. See docs/design/access.md. */
 
 /** A chunk counts this much besides its bytes. A body in chunks of one byte takes far longer than its size suggests. */
 const CHUNK_BYTES = 512;

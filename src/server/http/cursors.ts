@@ -7,7 +7,7 @@ import type { Cursor } from './headers.ts';
 /**
  * Checks whether a client has really seen an actor at a given log index. Resuming a stream reveals all later steps, and
  * indexes are easy to guess. So if an `authorize` hook applies, the client needs one of two proofs
- * (docs/access.md#why):
+ * (docs/design/access.md):
  *
  * - A cursor, which is a signed index. Every node accepts it.
  * - A plain index, at a node that has shown the actor at that index to a request with the same credentials.

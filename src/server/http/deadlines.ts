@@ -6,7 +6,7 @@ import { malformed } from '../util/http-error.ts';
 
 /**
  * How a client says how long it waits, and how it learns that the node is still working for it. See
- * docs/client.md#why-nodes-refuse-and-callers-queue.
+ * docs/design/overload.md#why-nodes-refuse-and-callers-queue.
  */
 
 const ARRIVED_MS = Symbol('arrived');

@@ -5,7 +5,7 @@ import { HttpError, unavailable } from '../util/http-error.ts';
 
 /**
  * How a call from the application's own code waits in the window of its embedded node. See
- * docs/client.md#why-nodes-refuse-and-callers-queue.
+ * docs/design/overload.md#why-nodes-refuse-and-callers-queue.
  */
 
 /** Submits a call, and repeats it after each overload for as long as other calls complete. */

@@ -19,7 +19,7 @@ export function explainUnreadable(version: number): string | null {
   if (version >= OLDEST_BACKUP_VERSION) return null;
   return (
     `the backup has version ${version}, and this release reads ${OLDEST_BACKUP_VERSION} or later; restore it with the ` +
-    'build that wrote it, and copy the keys and actors from there (docs/upgrades.md#backups-and-exports)'
+    'build that wrote it, and copy the keys and actors from there (docs/reference/upgrades.md#backups-and-exports)'
   );
 }
 

@@ -108,7 +108,7 @@ export type ActorOperation = Idempotent &
     readonly traceparent?: string;
     /**
      * The id of the client. Callers take turns, and requests without an id count as one caller. See
-     * docs/client.md#why-nodes-refuse-and-callers-queue.
+     * docs/design/overload.md#why-nodes-refuse-and-callers-queue.
      */
     readonly caller?: string;
     /** A hash of the event or input as the caller gave it. If set, it decides whether a request repeats an earlier one. */

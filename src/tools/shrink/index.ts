@@ -41,7 +41,7 @@ export type ShrinkOptions = {
 };
 
 /**
- * Repeats a failed run of a protocol, shrinks it, and lists its steps (docs/check-a-protocol.md#why). The same options
+ * Repeats a failed run of a protocol, shrinks it, and lists its steps (docs/design/checking.md). The same options
  * give the same result.
  * @param failure that of the run
  */

@@ -10,7 +10,8 @@ import { ownNodes } from '../own-nodes.ts';
 
 /** Runs the commands of docs/operate.md in a shell, one after the other, against the incident that the page describes. */
 
-const PAGE = readFileSync('docs/operate.md', 'utf8');
+const METRICS = /^## Metrics.*?(?=^## )/ms.exec(readFileSync('docs/monitor.md', 'utf8'))![0];
+const PAGE = readFileSync('docs/operate.md', 'utf8') + METRICS;
 const PATIENT = { timeout: 60_000 };
 
 const orderText = ({ version = '1', paid = 'paid', receipt = 'event.output.id', migrate = 'undefined' }) => `
@@ -129,5 +130,7 @@ it.runIf(SOAK)(
 
 it('the runbook has an entry for each example alert', () => {
   const alerts = (text: string) => new Set(text.match(/\bActorum[A-Z]\w+/g));
-  expect(alerts(PAGE)).toEqual(alerts(readFileSync('examples/alerts.yml', 'utf8')));
+  expect(alerts(readFileSync('docs/reference/monitoring.md', 'utf8'))).toEqual(
+    alerts(readFileSync('examples/alerts.yml', 'utf8')),
+  );
 });

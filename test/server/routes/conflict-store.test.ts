@@ -210,7 +210,9 @@ describe('an operator', () => {
     const metrics = await (await fetch(`${n1.url}/metrics`)).text();
     expect(metrics).toContain('actorum_conflict_store_reachable{peer="n2"} 0');
     expect(metrics).toMatch(/^actorum_conflict_store_clock_skew_seconds\{peer="n2"\} -3[56]\d\d\b/m);
-    const pages = ['examples/alerts.yml', 'docs/operate.md'].map((file) => readFileSync(file, 'utf8'));
+    const pages = ['examples/alerts.yml', 'docs/reference/monitoring.md'].map((file) =>
+      readFileSync(file, 'utf8'),
+    );
     for (const name of pages.join().match(/actorum_conflict_store_\w+/g)!)
       expect(metrics).toContain(`# TYPE ${name} `);
   });

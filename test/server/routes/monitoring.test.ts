@@ -135,7 +135,9 @@ describe('metrics', () => {
 
   it('count what the actors do, and include all that the alert rules and the documentation name', async () => {
     const text = await scrape();
-    const pages = ['examples/alerts.yml', 'docs/operate.md'].map((file) => readFileSync(file, 'utf8'));
+    const pages = ['examples/alerts.yml', 'docs/reference/monitoring.md'].map((file) =>
+      readFileSync(file, 'utf8'),
+    );
     const named = pages.join().match(/\bactorum_(?!worker_|database_|conflict_store_)\w+/g) ?? [];
     expect(named.filter((name) => !new RegExp(`^(# TYPE )?${name}[ {]`, 'm').test(text))).toEqual([]);
   });

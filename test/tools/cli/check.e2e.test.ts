@@ -11,7 +11,7 @@ import { withServer } from '../../support/command.ts';
 import { SOAK } from '../../support/more.ts';
 
 const ROOT = fileURLToPath(new URL('../../..', import.meta.url));
-const PAGE = readFileSync(join(ROOT, 'docs/test-your-actors.md'), 'utf8');
+const PAGE = readFileSync(join(ROOT, 'docs/test-your-actors.md'), 'utf8').split('## Your first check')[1]!;
 const block = (language: string) => new RegExp(`^\`\`\`${language}\n(.*?)^\`\`\``, 'ms').exec(PAGE)![1]!;
 /** The order of docs/test-your-actors.md, which has a bug, and the page's description of it. */
 const [ORDER, PRINTED] = [block('ts'), block('text')];

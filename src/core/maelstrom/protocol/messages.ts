@@ -121,7 +121,7 @@ export type VersionVector = Readonly<Record<string, number>>;
 
 /**
  * The requests that the clients of each workload send, with the replies that they expect. See
- * docs/test-a-cluster.md#workloads.
+ * docs/reference/workloads.md#workloads.
  */
 export type Requests = {
   echo: RequestEvent<'echo', { echo: Json }, { echo: Json }>;

@@ -195,7 +195,7 @@ export class Gossip {
   /**
    * Handles a message with items for which this node has no space. It merges those that fit, but sends no confirmation
    * and lets no sync complete, so that neither node concludes that this one has the others
-   * (docs/conflict-store.md#a-full-node).
+   * (docs/reference/conflict-store.md#a-full-node).
    */
   #decline(message: Extract<GossipMessage, { items: unknown }>): void {
     const rest = { ...message, items: message.items.filter((item) => this.#hasRoomFor([item])) };

@@ -8,7 +8,7 @@ import type { Details } from './record-types.ts';
  * Keys and hashes cover encoded values, and must stay the same after an upgrade. Up to format 25, the encoding of a
  * Temporal value named its implementation, and up to format 24, Node's URL parser left `^` in a path unescaped. This
  * file translates today's encoding into such a spelling, and finds the spelling of stored data. See
- * docs/upgrades.md#keys-of-earlier-releases.
+ * docs/reference/upgrades.md#keys-of-earlier-releases.
  */
 
 /** The name of the runtime's own Temporal, which all keys of new actors have. */

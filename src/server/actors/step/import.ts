@@ -512,7 +512,7 @@ function checkExportVersion(body: unknown): void {
   if (values !== undefined && 'text' in values)
     throw new SnapshotMismatch(
       ['snapshot', 'actorum', 'values'],
-      'it is older than version 1 of exports; delete this field, and import the rest, with the values that the snapshot shows (docs/upgrades.md#backups-and-exports)',
+      'it is older than version 1 of exports; delete this field, and import the rest, with the values that the snapshot shows (docs/reference/upgrades.md#backups-and-exports)',
     );
 }
 

@@ -12,7 +12,7 @@ function hashText(text: string): string {
 /**
  * Derives the keys of a step's timers, children and messages from the stored cause of that step. A restore brings the
  * cause back, so the step runs again, and the same work must get the same key. See
- * docs/actors.md#why-keys-survive-a-restore.
+ * docs/design/actors.md#why-keys-survive-a-restore.
  */
 export class DerivedKeys {
   readonly #cause: readonly string[];

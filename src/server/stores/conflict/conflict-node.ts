@@ -68,7 +68,7 @@ const DISK_CHECK_MS = 1000;
 const MAX_CHECKS_PER_SYNC = 5;
 /**
  * The heap that keys may take before the node refuses new ones from clients, and from peers
- * (docs/conflict-store.md#a-full-node).
+ * (docs/reference/conflict-store.md#a-full-node).
  */
 const MAX_KEY_BYTES = { clients: HEAP_LIMIT_BYTES / 4, peers: (3 * HEAP_LIMIT_BYTES) / 8 } as const;
 const POLL_MS = 20;

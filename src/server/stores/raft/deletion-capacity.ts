@@ -21,7 +21,7 @@ type Dependencies = {
 
 /**
  * Tracks how many deletions this node can record. A deletion needs disk space and memory until a checkpoint has freed its
- * data (docs/durability.md#large-deletions). A node that exceeds its disk space takes no checkpoints, and one that
+ * data (docs/reference/disks.md#large-deletions). A node that exceeds its disk space takes no checkpoints, and one that
  * exceeds its memory halts.
  */
 export class DeletionCapacity {

@@ -297,7 +297,7 @@ export class WorkloadChecker {
       if (!(error instanceof HistoryError)) throw error;
       throw new UsageError(
         `"requests" does not fit the workload ${name}: ${error.message}`,
-        'see docs/test-a-cluster.md#workloads',
+        'see docs/reference/workloads.md#workloads',
       );
     }
   }

@@ -168,7 +168,7 @@ export class ConflictStoreRun extends SimulatedRun<StoreStats> implements Cluste
 
   /**
    * In mode lww, a last write of a lost disk may return after its deletion, with a warning
-   * (docs/conflict-store.md#maintenance).
+   * (docs/operate-a-conflict-store.md#maintenance).
    */
   #excuseReturnedWrites(): void {
     const replica = this.#survivors[0]?.node?.storeReplica;

@@ -418,7 +418,7 @@ describe.skipIf(!hasPostgres)('a worker', () => {
       expect(text).toContain(`actorum_${line}\n`);
     const alerts = readFileSync('examples/alerts.yml', 'utf8').match(/actorum_(worker|database)\w+/g);
     expect(alerts?.filter((name) => !text.includes(`\n${name} `))).toEqual([]);
-    const documented = readFileSync('docs/postgres.md', 'utf8');
+    const documented = readFileSync('docs/reference/postgres.md', 'utf8');
     expect(
       text.match(/(?<=# TYPE )actorum_(worker|database)\w+/g)?.filter((name) => !documented.includes(name)),
     ).toEqual([]);
