@@ -33,7 +33,7 @@ const UNCHECKED = /…|from 'actorum\/protocol'.*from 'xstate'|from 'node:test'/
 
 /** An example may be some fields of an object, or the end of a function. */
 function complete(code: string): string {
-  if (/^ *\w+: /.test(code)) return `({ ${code} });`;
+  if (/^(\/\/.*\n)* *\w+: /.test(code)) return `({ ${code} });`;
   return code.startsWith('return') ? `() => { ${code} };` : code;
 }
 

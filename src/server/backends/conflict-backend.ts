@@ -28,7 +28,7 @@ const NO_CONSENSUS = 'the conflict store has no transactions and no leases; they
 const NO_JOIN =
   'a new node of the conflict store names all members in --cluster, and "actorum admin add" adds it';
 const NO_BACKUP =
-  'the conflict store is backed up by a snapshot of a data directory; see "Backup and restore" in docs/conflict-store.md';
+  'the conflict store is backed up by a snapshot of a data directory; see "Backup and restore" in docs/operate-a-conflict-store.md';
 
 /** Routes that the conflict store does not support. Maps each URL pattern to the error message for the client. */
 const REFUSED_ROUTES = {

@@ -107,7 +107,7 @@ export function formatReport(name: string, searches: readonly FinishedSearch[], 
         ? `Every run of up to ${counted(Math.max(0, Math.min(...depths) - 1), 'step')} is covered.`
         : 'No state violates a property; the search for runs that break "eventually" was not completed.';
     return `${headline}, ${reach}
-${covered} See "If the check does not finish" in docs/test-your-actors.md.
+${covered} See "If the check does not finish" in docs/reference/actor-tests.md.
 `;
   }
   if (violation === null) {

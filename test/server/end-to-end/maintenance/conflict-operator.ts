@@ -10,7 +10,7 @@ type Backup = {
   readonly position: number;
 };
 
-/** Follows the section "Maintenance" of docs/conflict-store.md. */
+/** Follows the section "Maintenance" of docs/operate-a-conflict-store.md. */
 export class ConflictOperator extends Operator {
   readonly #mode: 'lww' | 'vv';
   #backups: Backup[] = [];

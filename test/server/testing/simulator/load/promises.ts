@@ -2,7 +2,7 @@ import { DEFAULT_DEADLINE_MS } from '../../../../../src/client/options.ts';
 import { type Call, type History, RECOVERY_MS } from './load-run.ts';
 import { type Disturbance, loadOf, type Program, stepMsOf } from './scenario.ts';
 
-/** The promises in docs/client.md, under "Under load". Each function returns the calls that break one. */
+/** The promises in docs/reference/client.md, under "Under load". Each function returns the calls that break one. */
 
 /** Recovery and isolation hold for events that have this much time, and so many times the longest step. */
 const LEAST_TIME = { ms: 500, steps: 4 } as const;
