@@ -69,7 +69,14 @@ it('the examples of the manual fit the types of the package', () => {
   });
   writeFileSync(join(project, 'common.d.ts'), COMMON_NAMES);
   const compilerOptions = {
-    ...{ module: 'preserve', target: 'esnext', types: ['node'], jsx: 'preserve', moduleDetection: 'force' },
+    ...{
+      module: 'preserve',
+      target: 'esnext',
+      lib: ['esnext'],
+      types: ['node'],
+      jsx: 'preserve',
+      moduleDetection: 'force',
+    },
     ...{ noEmit: true, checkJs: true, skipLibCheck: true, allowImportingTsExtensions: true },
     ...{ strict: false, preserveSymlinks: true },
   };

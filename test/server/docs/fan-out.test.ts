@@ -8,7 +8,8 @@ import { ownNodes } from '../own-nodes.ts';
 
 const MACHINE = readFileSync('examples/fan-out/batch.ts', 'utf8');
 const CLIENT = readFileSync('examples/fan-out/run.ts', 'utf8');
-const [, OUTPUT = ''] = /^```text\n(a\.png.*?)^```$/ms.exec(readFileSync('examples/fan-out/README.md', 'utf8')) ?? [];
+const [, OUTPUT = ''] =
+  /^```text\n(a\.png.*?)^```$/ms.exec(readFileSync('examples/fan-out/README.md', 'utf8')) ?? [];
 
 /** Leaves out progress, whose delivery is not guaranteed. */
 const listResults = (output: string) =>

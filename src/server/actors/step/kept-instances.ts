@@ -28,31 +28,70 @@ export function keepInstances(codec: Codec, refs: Refs, oldContext: unknown, new
     if (form?.type === 'fields') return typeof form.owner === 'string';
     return form?.type === 'ref' || (form?.type === 'wrapper' && form.head[0] === TAG.encoded);
   };
-  const keepInItems = (olds: readonly unknown[], items: readonly unknown[]): unknown[] => {
-    // An unchanged item may have moved.
-    const byJson = Map.groupBy(olds.filter(isObject).toReversed(), show);
-    return items.map((item, at) => {
-      const unchanged = byJson.size === 0 ? undefined : byJson.get(show(item))?.pop();
-      return keep(unchanged ?? olds[at], item);
+  const store = (value: unknown): string => codec.encode(value, String, refs);
+  // JSON can hide what an instance holds. If two such instances look the same, only their place tells them apart.
+  const lookAlikes = new Set(
+    Map.groupBy(listEncoded(codec, refs, oldContext), show)
+      .values()
+      .flatMap((group) => (new Set(group.map(store)).size > 1 ? group : [])),
+  );
+  const keepInItems = (olds: readonly unknown[], items: readonly unknown[], isSure: boolean): unknown[] => {
+    if (!olds.some(isObject)) return [...items];
+    const [oldTexts, texts] = [olds.map(show), items.map(show)];
+    const [oldPlaces, places] = [placesOf(oldTexts), placesOf(texts)];
+    const taken = new Map<string, number>();
+    return texts.map((text, at) => {
+      // An unchanged item may have moved. Any other one is compared with the old item at its place.
+      const rank = taken.get(text) ?? 0;
+      taken.set(text, rank + 1);
+      const from = oldPlaces.get(text)?.[rank];
+      const isSameItem =
+        from === undefined
+          ? olds.length === items.length && !places.has(oldTexts[at]!)
+          : oldPlaces.get(text)!.length === places.get(text)!.length;
+      return keep(olds[from ?? at], items[at], isSure && isSameItem);
     });
   };
-  const keep = (old: unknown, given: unknown): unknown => {
+  /** @param isSure whether `given` is known to stand for `old`, and not for another item of a list */
+  const keep = (old: unknown, given: unknown, isSure: boolean): unknown => {
     if (!isObject(old) || isBeyondJson(given)) return given;
-    if (isBeyondJson(old) && show(old) === show(given)) return old;
+    const isKnown = (): boolean =>
+      isSure || !listEncoded(codec, refs, old).some((one) => lookAlikes.has(one));
+    if (isBeyondJson(old) && show(old) === show(given) && isKnown()) return old;
     if (!isObject(given)) return given;
-    if (Array.isArray(old) && Array.isArray(given)) return Object.assign(given, keepInItems(old, given));
-    if (old instanceof Set && given instanceof Set) return new Set(keepInItems([...old], [...given]));
+    if (Array.isArray(old) && Array.isArray(given))
+      return Object.assign(given, keepInItems(old, given, isSure));
+    if (old instanceof Set && given instanceof Set) return new Set(keepInItems([...old], [...given], isSure));
     if (old instanceof Map && given instanceof Map)
-      return new Map(keepInItems([...old], [...given]) as [unknown, unknown][]);
+      return new Map(keepInItems([...old], [...given], isSure) as [unknown, unknown][]);
     const form = codec.formOf(old, refs);
     if (form.type !== 'fields' || Object.getPrototypeOf(given) !== Object.prototype) return given;
     const names = Object.keys(given);
     for (const name of names.filter((one) => Object.hasOwn(old, one)))
-      define(given, name, keep((old as Fields)[name], (given as Fields)[name]));
+      define(given, name, keep((old as Fields)[name], (given as Fields)[name], isSure));
     const hasSameFields = JSON.stringify(names.toSorted()) === JSON.stringify(form.names.toSorted());
     return isBeyondJson(old) && !isError(old) && hasSameFields
       ? Object.setPrototypeOf(given, Object.getPrototypeOf(old))
       : given;
   };
-  return keep(oldContext, newContext);
+  return keep(oldContext, newContext, true);
+}
+
+const placesOf = (texts: readonly string[]): Map<string, number[]> =>
+  Map.groupBy(texts.keys(), (at) => texts[at]!);
+
+/** The instances in a context that `encode` stores. */
+function listEncoded(codec: Codec, refs: Refs, context: unknown): object[] {
+  const found: object[] = [];
+  // The loop also visits what it adds.
+  const values = new Set([context]);
+  for (const value of values) {
+    if (!isObject(value)) continue;
+    const form = codec.formOf(value, refs);
+    const isCollection = Array.isArray(value) || value instanceof Set || value instanceof Map;
+    if (form.type === 'wrapper' && form.head[0] === TAG.encoded) found.push(value);
+    else if (isCollection) for (const item of value) values.add(item);
+    else if (form.type === 'fields') for (const field of Object.values(value)) values.add(field);
+  }
+  return found;
 }
