@@ -14,6 +14,10 @@ import { type Answer, askPlainly } from './plain-request.ts';
 /** Whether test/server/stores/postgres/conformance.test.ts runs this test. Then workers on PostgreSQL take the place of Raft nodes. */
 export const onPostgres = () => /conformance\.test\.ts$/.test(expect.getState().testPath ?? '');
 
+/** Gives a node a hook that allows everything, if test/server/console/hook.soak.test.ts runs this test. */
+export const underHook = (): Pick<NodeOptions, 'authorize'> =>
+  /hook\.soak\.test\.ts$/.test(expect.getState().testPath ?? '') ? { authorize: () => true } : {};
+
 /** The store of a single node that a whole file shares. */
 export async function sharedStore(dataDir: string): Promise<Omit<NodeOptions, 'actors'>> {
   if (!onPostgres()) return { dataDir, electionTimeoutMs: 8000, stepTimeoutMs: STEP_TIMEOUT_MS };
@@ -72,6 +76,7 @@ export async function ownNodes(
       stepTimeoutMs: STEP_TIMEOUT_MS,
       actors: code,
       ...storeOf(position),
+      ...underHook(),
       ...more,
     });
   const nodes: EmbeddedNode[] = await Promise.all(ids.map((_, position) => start(position, actors)));

@@ -19,7 +19,7 @@ import {
 } from '../../support/browser.ts';
 import { ignoreStalls } from '../../support/stalls.ts';
 import { STEP_TIMEOUT_MS } from '../in-process.ts';
-import { onPostgres, ownNodes, sharedStore } from '../own-nodes.ts';
+import { onPostgres, ownNodes, sharedStore, underHook } from '../own-nodes.ts';
 import { runTest } from './downloaded-test.ts';
 import { parcelFixture } from './parcel.ts';
 
@@ -29,7 +29,12 @@ ignoreStalls();
 
 const PATIENT = { timeout: 60_000, interval: 50 };
 const HOSTILE = '<img src=x onerror=alert(1)>/?#%"';
-const [READER, ADMIN] = ['reader-0123456789abcdef', 'admin-0123456789abcdef'];
+// An admin token bypasses a hook, so only the tests of the cluster use it.
+const [READER, WRITER, ADMIN] = [
+  'reader-0123456789abcdef',
+  'writer-0123456789abcdef',
+  'admin-0123456789abcdef',
+];
 const executable = findBrowser();
 
 describe.skipIf(executable === null)('the console', () => {
@@ -53,11 +58,12 @@ describe.skipIf(executable === null)('the console', () => {
   beforeAll(async () => {
     const folder = mkdtempSync(join(tmpdir(), 'actorum-console-'));
     const tokenFile = join(folder, 'tokens');
-    writeFileSync(tokenFile, `${READER} read\n${ADMIN} admin\n`, { mode: 0o600 });
+    writeFileSync(tokenFile, `${READER} read\n${WRITER} write\n${ADMIN} admin\n`, { mode: 0o600 });
     const options = { http: '127.0.0.1:0', logLevel: 'error', stepTimeoutMs: STEP_TIMEOUT_MS } as const;
     node = await startNode({
       ...options,
       ...(await sharedStore(join(folder, 'data'))),
+      ...underHook(),
       tokenFile,
       actors: { parcel },
     });
@@ -139,7 +145,7 @@ describe.skipIf(executable === null)('the console', () => {
     }
     await press('Sign out');
     await page.getByLabel('token').waitFor();
-    await page.goto(`${home}/#token=${ADMIN}`);
+    await page.goto(`${home}/#token=${WRITER}`);
     await page.waitForURL(/#\/$/);
     await page.goBack();
   });
@@ -393,6 +399,8 @@ describe.skipIf(executable === null)('the console', () => {
   });
 
   it('has the health of the cluster, and the live view below it', async () => {
+    await page.goto(`${home}/#token=${ADMIN}`);
+    await page.waitForURL(/#\/$/);
     await page.getByRole('link', { name: 'Cluster' }).click();
     if (onPostgres()) return shows('h1', '1 worker on PostgreSQL.');
     await shows('h1', '1 member, led by n1. Nothing needs attention.');
