@@ -169,7 +169,8 @@ describe.skipIf(executable === null)('the page, in a browser', () => {
     while (await button('Next').isVisible()) await button('Next').tap();
     await page.locator('[data-member=n2] .name').tap();
     await button('Kill').tap();
-    await button('Restart').tap();
+    // Restart takes the place of Kill, so an immediate tap would count as the second one of a double tap.
+    await button('Restart').press('Enter');
     await says('.answer', 'n2 has voted twice');
     await says('.headline', 'n1 and n3 both lead term 1');
     await expect.poll(async () => (await placeOf('.answer')).y, SOON).toBeGreaterThan(0);
