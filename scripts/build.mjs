@@ -22,6 +22,8 @@ const { npm_command: npm, npm_lifecycle_event: step } = process.env;
 if (npm === 'exec' && step === 'prepare' && existsSync('dist/actorum.js')) process.exit();
 
 const withTypes = !process.argv.includes('--no-types');
+/** The base also builds in a tree without src/server/ and src/client/. */
+const withServer = existsSync('src/server');
 const { engines, exports } = JSON.parse(readFileSync('package.json', 'utf8'));
 const [, oldestNode] = /^>=(\d+)/.exec(engines.node);
 const common = {
@@ -86,6 +88,20 @@ for (const { types, default: file } of Object.values(exports)) {
   if (types !== undefined)
     modules[basename(file, '.js')] = types.replace(/^.\/dist\/types\/(.*)\.d\.ts$/, '$1.ts');
 }
+for (const [name, source] of Object.entries(modules))
+  if (!withServer && /^src\/(server|client)\//.test(source)) delete modules[name];
+
+/** Without the server, the files of src/main/ import an empty module in its place. */
+const absentServer = {
+  name: 'absent-server',
+  setup({ onResolve, onLoad }) {
+    if (withServer) return;
+    onResolve({ filter: /^\.\.\/server\// }, ({ importer }) =>
+      basename(dirname(importer)) === 'main' ? { path: 'server', namespace: 'absent' } : undefined,
+    );
+    onLoad({ filter: /./, namespace: 'absent' }, () => ({ contents: 'module.exports = {};' }));
+  },
+};
 
 /** The executable does not contain what it loads with `import()`, except the parts of the node. The rest is a package, or becomes a module. */
 const onDemand = {
@@ -188,7 +204,7 @@ const module = { exports: {} };`;
 // The executable contains the Maelstrom node with its packages, so that it starts fast and runs when it is copied.
 await build({
   ...common,
-  entryPoints: { actorum: 'src/main/actorum.ts' },
+  entryPoints: { actorum: withServer ? 'src/main/actorum.ts' : 'src/tools/cli/main.ts' },
   plugins: [onDemand, latePino],
   format: 'cjs',
   // V8 reads less text at each start. Stack traces keep their names.
@@ -212,47 +228,57 @@ await build({
   entryPoints: sharingModules,
   packages: 'external',
   splitting: true,
-  plugins: [checkedXState, inlineMigrations, partsOfRxjs],
+  plugins: [checkedXState, absentServer, inlineMigrations, partsOfRxjs],
 });
 
-// Jest cannot require an ES module. Node can, and selects that one through the condition `module-sync`.
-await build({
-  ...common,
-  entryPoints: { client: modules.client },
-  packages: 'external',
-  plugins: [checkedXState],
-  format: 'cjs',
-  outExtension: { '.js': '.cjs' },
-});
-writeFileSync(
-  'dist/client.d.cts',
-  "import client = require('./types/src/client/index.js');\nexport = client;\n",
-);
+/** Adds the files that Jest and Next.js need to load the client and the server. */
+async function buildForOtherLoaders() {
+  // Jest cannot require an ES module. Node can, and selects that one through the condition `module-sync`.
+  await build({
+    ...common,
+    entryPoints: { client: modules.client },
+    packages: 'external',
+    plugins: [checkedXState],
+    format: 'cjs',
+    outExtension: { '.js': '.cjs' },
+  });
+  writeFileSync(
+    'dist/client.d.cts',
+    "import client = require('./types/src/client/index.js');\nexport = client;\n",
+  );
 
-// Next.js copies only the files that it finds by reading the code. This module never runs. It names the files whose
-// paths a node computes: its own, and the addon of LMDB.
-const lmdb = JSON.parse(readFileSync('node_modules/lmdb/package.json', 'utf8'));
-const addonFiles = Object.keys(lmdb.optionalDependencies).flatMap((name) =>
-  ['index.js', 'node.napi.node', 'node.napi.glibc.node', 'node.napi.musl.node'].map(
-    (file) => `${name}/${file}`,
-  ),
-);
-const traced = ['./executor.js', './watchdog.js', './liveness-thread.js', './console.html.gz', ...addonFiles];
-writeFileSync(
-  'dist/traced-files.cjs',
-  traced.map((file) => `try { require.resolve('${file}'); } catch {}\n`).join(''),
-);
-appendFileSync('dist/bundle-check.js', "export const traceFiles = () => import('./traced-files.cjs');\n");
+  // Next.js copies only the files that it finds by reading the code. This module never runs. It names the files whose
+  // paths a node computes: its own, and the addon of LMDB.
+  const lmdb = JSON.parse(readFileSync('node_modules/lmdb/package.json', 'utf8'));
+  const addonFiles = Object.keys(lmdb.optionalDependencies).flatMap((name) =>
+    ['index.js', 'node.napi.node', 'node.napi.glibc.node', 'node.napi.musl.node'].map(
+      (file) => `${name}/${file}`,
+    ),
+  );
+  const traced = [
+    './executor.js',
+    './watchdog.js',
+    './liveness-thread.js',
+    './console.html.gz',
+    ...addonFiles,
+  ];
+  writeFileSync(
+    'dist/traced-files.cjs',
+    traced.map((file) => `try { require.resolve('${file}'); } catch {}\n`).join(''),
+  );
+  appendFileSync('dist/bundle-check.js', "export const traceFiles = () => import('./traced-files.cjs');\n");
 
-// esbuild puts the imports of chunks first. This one shares their first line, so that the source map stays right.
-writeFileSync('dist/node.js', `import './bundle-check.js'; ${readFileSync('dist/node.js', 'utf8')}`);
+  // esbuild puts the imports of chunks first. This one shares their first line, so that the source map stays right.
+  writeFileSync('dist/node.js', `import './bundle-check.js'; ${readFileSync('dist/node.js', 'utf8')}`);
+}
+if (withServer) await buildForOtherLoaders();
 
 // Chunks are named by their contents, so those of earlier builds remain.
 for (const name of readdirSync('dist')) {
   if (/\.js(\.map)?$/.test(name) && !written.has(name) && !name.endsWith('-page.js')) rmSync(`dist/${name}`);
 }
 
-await buildPages(build);
+await buildPages(build, withServer);
 
 writeFileSync(
   'dist/LICENSES.txt',
@@ -274,5 +300,5 @@ function run(command, ...args) {
 
 if (withTypes) {
   run('node_modules/.bin/tsc', '-p', 'scripts/tsconfig.types.json');
-  run(process.execPath, 'scripts/client-package.mjs', 'dist/actorum-client');
+  if (withServer) run(process.execPath, 'scripts/client-package.mjs', 'dist/actorum-client');
 }

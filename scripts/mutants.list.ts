@@ -167,7 +167,7 @@ export const MUTANTS: readonly Mutant[] = [
     file: 'src/core/replica/raft/origins.ts',
     search: 'if (number < record.floor || record.appliedNumbers.has(number)) return false;',
     replace: 'if (number < record.floor) return false;',
-    test: 'test/machines/register/register.property.test.ts',
+    test: 'test/server/stores/raft/state/registers.property.test.ts',
     title: 'behave like a map, and apply each request once, however often it is in the log',
   },
   // A definite error means that nothing happened.

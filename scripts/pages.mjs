@@ -18,7 +18,7 @@ const RAFT_OVERVIEW = JSON.stringify(readFileSync(`${CHARTS}/raft-overview.svg`,
  * drawings of our charts, and the script that draws other charts, which is much larger.
  * @param build esbuild's function
  */
-export async function buildPages(build) {
+export async function buildPages(build, withConsole) {
   writeFileSync('dist/report-page.js', await bundleOf(build, 'src/tools/report/page/main.ts', {}));
   const charts = { CHART_DRAWINGS: JSON.stringify(drawings()), RAFT_OVERVIEW };
   const script = await bundleOf(build, `${PAGE}/main.tsx`, charts);
@@ -27,6 +27,7 @@ export async function buildPages(build) {
   const [start, end] = page.split('/*DRAWING*/');
   writeFileSync('dist/inspect-page.json', JSON.stringify({ start, drawing, end }));
   await buildPlayPage(build);
+  if (!withConsole) return;
   const own = await bundleOf(build, `${CONSOLE}/main.tsx`, charts);
   // Nodes send this file as it is.
   writeFileSync('dist/console.html.gz', gzipSync(pageOf([PAGE, CONSOLE], own)));

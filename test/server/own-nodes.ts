@@ -6,13 +6,11 @@ import { type Cluster, connect } from '../../src/client/index.ts';
 import { type EmbeddedNode, type NodeOptions, startNode } from '../../src/server/index.ts';
 import { makeFastFolder } from '../support/fast-folder.ts';
 import { SOAK } from '../support/more.ts';
+import { onPostgres } from '../support/on-postgres.ts';
 import { freePorts } from '../support/ports.ts';
 import { borrowSchema, newSchema, sweep } from '../support/postgres.ts';
 import { STEP_TIMEOUT_MS } from './in-process.ts';
 import { type Answer, askPlainly } from './plain-request.ts';
-
-/** Whether test/server/stores/postgres/conformance.test.ts runs this test. Then workers on PostgreSQL take the place of Raft nodes. */
-export const onPostgres = () => /conformance\.test\.ts$/.test(expect.getState().testPath ?? '');
 
 /** Gives a node a hook that allows everything, if test/server/console/hook.soak.test.ts runs this test. */
 export const underHook = (): Pick<NodeOptions, 'authorize'> =>

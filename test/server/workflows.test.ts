@@ -18,9 +18,9 @@ import {
 import { RICH_JSON } from '../../src/client/wire/rich-json.ts';
 import { Codec } from '../../src/server/actors/model/values.ts';
 import type { Authorize, NodeOptions } from '../../src/server/index.ts';
+import { Point } from '../core/runtime/accelerate/random-system.ts';
 import { SOAK, soakOnly } from '../support/more.ts';
 import { ignoreStalls } from '../support/stalls.ts';
-import { Point } from './actors/random-system.ts';
 import { ownNodes } from './own-nodes.ts';
 import { readText } from './plain-request.ts';
 

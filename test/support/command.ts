@@ -1,6 +1,5 @@
 import { vi } from 'vitest';
 import { isUsageError } from '../../src/core/util/usage.ts';
-import type { LoadServerTools } from '../../src/tools/cli/server-tools.ts';
 
 export type Printed = { readonly status: number; readonly stdout: string; readonly stderr: string };
 
@@ -31,9 +30,4 @@ export async function runCommand(
     process.chdir(home);
     for (const spy of spies) spy.mockRestore();
   }
-}
-
-/** Gives `check` or `sim` the tools of the server, as the executable does. */
-export function withServer(command: (args: readonly string[], load: LoadServerTools) => Promise<number>) {
-  return (args: readonly string[]) => command(args, () => import('../../src/server/cli/scenarios.ts'));
 }

@@ -1,4 +1,4 @@
-import type { ReadOperation } from '../../machines/operations.ts';
+import type { ReadOperation, RegisterOperation, WriteOperation } from '../../machines/operations.ts';
 import type {
   AppendRequest,
   AppendResponse,
@@ -14,13 +14,12 @@ import type {
 } from '../../machines/raft/events.ts';
 import { membershipOf } from '../../machines/raft/membership.ts';
 import type { Checkpoint } from '../../machines/raft/types.ts';
-import type { LoggedOperation } from '../../src/server/wire/operations.ts';
 
 /** Short notations for entries and messages, in which a test gives only the relevant fields. */
 
 type Fields<M> = Partial<Omit<M, 'type'>> & { readonly from: string; readonly term: number };
 
-export function write(value: number, key = 'x'): LoggedOperation {
+export function write(value: number, key = 'x'): WriteOperation {
   return { type: 'write', key, value };
 }
 
@@ -105,7 +104,7 @@ export function proposal(
     readonly incarnation?: number;
     readonly floor?: number;
   },
-  ...ops: readonly (LoggedOperation | ReadOperation)[]
+  ...ops: readonly RegisterOperation[]
 ): Proposed {
   const { from, term, first = 1, bytes = 64, incarnation = 1, floor = 1 } = fields;
   const origin = { node: from, incarnation, floor };

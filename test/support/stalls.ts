@@ -1,6 +1,6 @@
 import { createRequire } from 'node:module';
 import { beforeAll } from 'vitest';
-import { onPostgres } from '../server/own-nodes.ts';
+import { onPostgres } from './on-postgres.ts';
 
 const require = createRequire(import.meta.url);
 const CLOCK = require.resolve('./active-clock.cjs');

@@ -38,13 +38,11 @@ it('an expired timer is not postponed indefinitely', async () => {
 
 // Node warns only once, so this needs a new process.
 it('a deadline that has passed fires without a warning', () => {
-  const program = `import { after } from './src/client/platform.ts';
-    import { NamedTimers, pause, sleep } from './src/core/platform/clock.ts';
-    after(-5, () => console.log('client'));
+  const program = `import { NamedTimers, pause, sleep } from './src/core/platform/clock.ts';
     new NamedTimers().set('late', -5, () => console.log('node'));
     await Promise.all([pause(-5), sleep(-5)]);`;
   const { stdout, stderr } = spawnSync(process.execPath, ['--input-type=module', '--eval', program], {
     encoding: 'utf8',
   });
-  expect({ stdout, stderr }).toEqual({ stdout: 'client\nnode\n', stderr: '' });
+  expect({ stdout, stderr }).toEqual({ stdout: 'node\n', stderr: '' });
 });

@@ -8,8 +8,8 @@ import {
   type Members,
   transferLeadership,
 } from '../../../src/core/replica/membership-changes.ts';
-import { joinCluster } from '../../../src/server/stores/raft/joining.ts';
-import { ScriptedCluster } from '../maelstrom/golden/cluster.ts';
+import type { ScriptedCluster } from '../maelstrom/golden/cluster.ts';
+import { startAdminCluster } from './admin-cluster.ts';
 
 /** Complete changes in a simulated cluster, in virtual time. */
 
@@ -19,28 +19,7 @@ let asked: string[];
 let transport: AdminTransport;
 
 beforeEach(() => {
-  asked = [];
-  const nodes = ['n1', 'n2', 'n3', 'n4', 'n5'];
-  cluster = new ScriptedCluster({ nodes, joins: ['n4', 'n5'], workload: 'lin-kv' }, () => {});
-  cluster.lead('n1');
-  let client = 0;
-  transport = {
-    nowMs: () => cluster.nowMs,
-    async sleep(ms) {
-      cluster.advance(ms);
-    },
-    async request(to, body) {
-      if (body.type !== 'members')
-        asked.push(JSON.stringify({ ...body, type: undefined, if_index: undefined }));
-      let reply: AdminBody | null = null;
-      client += 1;
-      cluster.request(`c${client}`, to ?? 'n2', body as never, (answer) => {
-        reply = answer as AdminBody;
-      });
-      for (let waitedMs = 0; reply === null && waitedMs < 1500; waitedMs += 5) cluster.advance(5);
-      return reply;
-    },
-  };
+  ({ cluster, asked, transport } = startAdminCluster());
 });
 
 const voters = (members: Members) => members.voters.join(' ');
@@ -81,24 +60,6 @@ describe('a membership change', () => {
     };
     expect(voters(await changeMembers(transport, { add: ['n4'] }, { tell }))).toBe('n1 n2 n3 n4');
     expect(told.some((text) => /^n4 (is too far behind|has not been heard)/.test(text))).toBe(true);
-  });
-
-  it('reports the wait of a joining node every five seconds, and not at each attempt', async () => {
-    cluster.isolate('n4');
-    const startMs = cluster.nowMs;
-    let lines = 0;
-    const tell = () => {
-      lines += 1;
-      if (lines === 2) cluster.heal();
-    };
-    await joinCluster('n2', transport, {
-      id: 'n4',
-      wasAdded: false,
-      tell,
-      signal: new AbortController().signal,
-    });
-    expect(lines).toBe(2);
-    expect(cluster.nowMs - startMs).toBeGreaterThan(5000);
   });
 
   it('fails after its deadline, and reports what it waited for', async () => {

@@ -17,9 +17,10 @@ import {
   startBrowser,
   watch,
 } from '../../support/browser.ts';
+import { onPostgres } from '../../support/on-postgres.ts';
 import { ignoreStalls } from '../../support/stalls.ts';
 import { STEP_TIMEOUT_MS } from '../in-process.ts';
-import { onPostgres, ownNodes, sharedStore, underHook } from '../own-nodes.ts';
+import { ownNodes, sharedStore, underHook } from '../own-nodes.ts';
 import { runTest } from './downloaded-test.ts';
 import { parcelFixture } from './parcel.ts';
 

@@ -13,9 +13,10 @@ import type { AccessRequest, Authorize } from '../../../src/server/index.ts';
 import { checkOptions } from '../../../src/server/options/serve-options.ts';
 import type { Serving } from '../../../src/server/start/running-node.ts';
 import { serve } from '../../../src/server/start/serving.ts';
+import { onPostgres } from '../../support/on-postgres.ts';
 import { ignoreStalls } from '../../support/stalls.ts';
 import { codeOf } from '../in-process.ts';
-import { onPostgres, sharedStore } from '../own-nodes.ts';
+import { sharedStore } from '../own-nodes.ts';
 import { readText, sendPlainly } from '../plain-request.ts';
 
 ignoreStalls();

@@ -2,8 +2,9 @@ import { describe, expect, it, onTestFinished } from 'vitest';
 import { assign, emit, setup } from 'xstate';
 import { connect } from '../../../src/client/index.ts';
 import type { Authorize } from '../../../src/server/index.ts';
+import { onPostgres } from '../../support/on-postgres.ts';
 import { ignoreStalls } from '../../support/stalls.ts';
-import { type OwnNodes, onPostgres, ownNodes } from '../own-nodes.ts';
+import { type OwnNodes, ownNodes } from '../own-nodes.ts';
 import { readText, sendPlainly } from '../plain-request.ts';
 
 /** Which permission data needs, whatever route it takes. Each secret is marked with the permission that reveals it. */

@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest';
 import { createMachine } from 'xstate';
 import type { Authorize } from '../../../src/server/index.ts';
+import { onPostgres } from '../../support/on-postgres.ts';
 import { ignoreStalls } from '../../support/stalls.ts';
-import { onPostgres } from '../own-nodes.ts';
 import { readText, sendPlainly } from '../plain-request.ts';
 import { bearer, startGuardedNode, writeTemporary } from './guarded-node.ts';
 

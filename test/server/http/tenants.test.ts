@@ -8,8 +8,8 @@ import { connect } from '../../../src/client/index.ts';
 import { backupCommand, restoreCommand } from '../../../src/server/cli/backup.ts';
 import type { AccessRequest, Authorize } from '../../../src/server/index.ts';
 import { runCommand } from '../../support/command.ts';
+import { onPostgres } from '../../support/on-postgres.ts';
 import { ignoreStalls } from '../../support/stalls.ts';
-import { onPostgres } from '../own-nodes.ts';
 import { readText, sendPlainly } from '../plain-request.ts';
 import { bearer, startGuardedNode, writeTemporary } from './guarded-node.ts';
 

@@ -7,8 +7,9 @@ import { type Cluster, connect } from '../../../src/client/index.ts';
 import { ActorTypes } from '../../../src/server/actors/model/actor-types.ts';
 import { backupCommand, restoreCommand } from '../../../src/server/cli/backup.ts';
 import { runCommand } from '../../support/command.ts';
+import { onPostgres } from '../../support/on-postgres.ts';
 import { ignoreStalls } from '../../support/stalls.ts';
-import { onPostgres, ownNodes } from '../own-nodes.ts';
+import { ownNodes } from '../own-nodes.ts';
 
 ignoreStalls();
 

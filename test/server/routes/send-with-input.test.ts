@@ -4,8 +4,9 @@ import { z } from 'zod';
 import type { Authorize } from '../../../src/server/index.ts';
 import { replayHistory } from '../../../src/server/testing/scenario/replay-history.ts';
 import { startTestNode } from '../../../src/server/testing/test-node/index.ts';
+import { onPostgres } from '../../support/on-postgres.ts';
 import { ignoreStalls } from '../../support/stalls.ts';
-import { onPostgres, ownNodes } from '../own-nodes.ts';
+import { ownNodes } from '../own-nodes.ts';
 
 /** `send` with an `input` creates a missing actor. The conformance suite repeats this file. */
 

@@ -1,7 +1,7 @@
 import { onTestFinished, vi } from 'vitest';
 import { RowWrites } from '../../../src/server/stores/postgres/rows.ts';
 import { ActorTables } from '../../../src/server/stores/raft/state/actor-tables.ts';
-import { onPostgres } from '../own-nodes.ts';
+import { onPostgres } from '../../support/on-postgres.ts';
 
 /** Returns a function that counts the characters which the store has got since its last call. */
 export function countWrites(): () => number {

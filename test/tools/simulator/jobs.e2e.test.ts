@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { afterEach, describe, expect, it, vi } from 'vitest';
 import { UsageError } from '../../../src/core/util/usage.ts';
+import { NO_SERVER } from '../../../src/tools/cli/server-tools.ts';
 import { simCommand } from '../../../src/tools/cli/sim.ts';
 import { processPool } from '../../../src/tools/cli/worker-pool.ts';
 import { replyTo, type SimulationTask, type WorkerReply } from '../../../src/tools/simulator/task.ts';
@@ -29,7 +30,7 @@ async function run(args: readonly string[], openPool = built) {
     warned += String(text);
     return true;
   });
-  const code = await simCommand(args, () => import('../../../src/server/cli/scenarios.ts'), openPool);
+  const code = await simCommand(args, NO_SERVER, openPool);
   vi.restoreAllMocks();
   // Progress in a log depends on the speed of the machine.
   return { code, printed, warned: warned.replace(/^\d+ of \d+ seeds\n/gm, '') };

@@ -16,16 +16,11 @@ import {
   spawnChild,
   stateIn,
 } from 'xstate';
+import { always, protocol, send, sometimes } from '../../../../src/core/maelstrom/protocol/index.ts';
 import { withHint } from '../../../../src/core/util/usage.ts';
-import {
-  always,
-  check,
-  protocol,
-  send,
-  simulate,
-  sometimes,
-  startTestCluster,
-} from '../../../../src/main/testing.ts';
+import { simulate } from '../../../../src/main/simulate.ts';
+import { check } from '../../../../src/tools/model-check/index.ts';
+import { startTestCluster } from '../../../../src/tools/simulator/test-cluster.ts';
 
 const tick = { type: 'tick' };
 const worker = createMachine({ id: 'worker' });

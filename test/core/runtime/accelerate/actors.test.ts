@@ -2,8 +2,8 @@ import * as fc from 'fast-check';
 import { expect, it, vi } from 'vitest';
 import * as xstate from 'xstate';
 import { accelerateInPlace } from '../../../../src/core/runtime/accelerate/accelerate.ts';
-import { EVENTS, randomSystem, World } from '../../../server/actors/random-system.ts';
 import { MORE, SOAK } from '../../../support/more.ts';
+import { EVENTS, randomSystem, World } from './random-system.ts';
 import { Tape } from './tape.ts';
 
 /** Ends the run of a machine whose events keep causing each other. */

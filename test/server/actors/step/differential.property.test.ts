@@ -11,10 +11,17 @@ import { packImport } from '../../../../src/server/actors/step/import.ts';
 import { LiveActor } from '../../../../src/server/actors/step/live-actor.ts';
 import { load } from '../../../../src/server/actors/step/restore.ts';
 import { STILL } from '../../../../src/server/testing/scenario/world.ts';
+import {
+  type Build,
+  EVENTS,
+  randomSystem,
+  TIMEOUT_MS,
+  VALUES,
+  World,
+} from '../../../core/runtime/accelerate/random-system.ts';
 import { Tape } from '../../../core/runtime/accelerate/tape.ts';
 import { MORE, SOAK, soakOnly } from '../../../support/more.ts';
 import { MemoryOwner } from '../memory-owner.ts';
-import { type Build, EVENTS, randomSystem, TIMEOUT_MS, VALUES, World } from '../random-system.ts';
 
 /**
  * Gives the same events, times and results to a stock XState actor and to a durable one, both with two levels of

@@ -6,10 +6,10 @@ import { exportActor } from '../../../../src/server/actors/step/export.ts';
 import { LiveActor } from '../../../../src/server/actors/step/live-actor.ts';
 import { step } from '../../../../src/server/actors/step/step.ts';
 import { STILL } from '../../../../src/server/testing/scenario/world.ts';
+import { EVENTS, randomSystem, World } from '../../../core/runtime/accelerate/random-system.ts';
 import { Tape } from '../../../core/runtime/accelerate/tape.ts';
 import { MORE } from '../../../support/more.ts';
 import { MemoryOwner } from '../memory-owner.ts';
-import { EVENTS, randomSystem, World } from '../random-system.ts';
 
 const NAME = 'm0/a';
 

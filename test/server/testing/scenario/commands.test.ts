@@ -6,8 +6,9 @@ import { fileURLToPath } from 'node:url';
 import { afterAll, expect, it } from 'vitest';
 import { simCommand } from '../../../../src/tools/cli/sim.ts';
 import { BUNDLE } from '../../../end-to-end/node-process.ts';
-import { runCommand, withServer } from '../../../support/command.ts';
+import { runCommand } from '../../../support/command.ts';
 import { SOAK } from '../../../support/more.ts';
+import { withServer } from '../../support/with-server.ts';
 
 /** The commands that take a module of machines, as users run them. */
 

@@ -6,9 +6,9 @@ import order from '../../../../examples/order/order.ts';
 import seats from '../../../../examples/seats/seats.ts';
 import { Prng } from '../../../../src/core/util/prng.ts';
 import { Scenario } from '../../../../src/server/testing/scenario/scenario.ts';
+import { EVENTS, randomSystem, World } from '../../../core/runtime/accelerate/random-system.ts';
 import { Tape } from '../../../core/runtime/accelerate/tape.ts';
 import { MORE, SOAK } from '../../../support/more.ts';
-import { EVENTS, randomSystem, World } from '../../actors/random-system.ts';
 import notes from '../../support/long-context.ts';
 import { CALM, simulateActors } from '../scenario/simulate.ts';
 

@@ -11,7 +11,7 @@ import { simCommand } from '../../../../src/tools/cli/sim.ts';
 import { testCommand } from '../../../../src/tools/cli/test.ts';
 import { openLiveView, pageWith } from '../../../../src/tools/ui/inspect/index.ts';
 import { findBrowser, findHardButtons, startBrowser, watch } from '../../../support/browser.ts';
-import { runCommand, withServer } from '../../../support/command.ts';
+import { runCommand } from '../../../support/command.ts';
 import { SOAK } from '../../../support/more.ts';
 import { PLANTED } from '../play/planted.ts';
 import { HEADER, RECORDS } from './run.ts';
@@ -347,11 +347,7 @@ describe.skipIf(executable === null)('the page, in a browser', () => {
   it('opens a failed run at its failure, with the chart, the conflicting entries and the steps, on a phone', async () => {
     const { bug, link, property, step } = PLANTED[0];
     const options = [...link.split('&').map((pair) => `--${pair}`), '--bug', bug];
-    await runCommand(
-      withServer(simCommand),
-      [...options, '--trace', 'failed.jsonl', '--report', 'report.html'],
-      folder,
-    );
+    await runCommand(simCommand, [...options, '--trace', 'failed.jsonl', '--report', 'report.html'], folder);
     expect(readFileSync(join(folder, 'report.html'), 'utf8')).toMatch(step);
     await runCommand(inspectCommand, ['failed.jsonl', '--out', 'failed.html'], folder);
 
@@ -577,7 +573,7 @@ describe.skipIf(executable === null)('the page, in a browser', () => {
     await expect.poll(() => page.textContent('[data-field="count"] dd'), SOON).toBe('3');
 
     const simulated = [file, '--nodes', '1', '--seed', '1', '--report', 'sim.html'];
-    const { stdout } = await runCommand(withServer(simCommand), simulated, folder);
+    const { stdout } = await runCommand(simCommand, simulated, folder);
     await page.goto(pathToFileURL(join(folder, 'sim.html')).href);
     const [state] = await page.locator('h3:text("In the end") + ul li').allTextContents();
     expect(state).toContain('n1');

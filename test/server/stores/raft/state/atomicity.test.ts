@@ -1,11 +1,10 @@
 import { expect, it } from 'vitest';
-import type { Entry } from '../../../../machines/raft/events.ts';
-import { AppliedState } from '../../../../src/core/replica/raft/applied-state.ts';
-import { ReplicatedState } from '../../../../src/core/replica/raft/replicated-state.ts';
-import { StateItems } from '../../../../src/core/replica/raft/state-items.ts';
-import { VolatileDisk } from '../../../../src/core/storage/volatile-disk.ts';
-import { runToEnd, type Sliced } from '../../../../src/core/util/sliced.ts';
-import { ServedState } from '../../../../src/server/stores/raft/state/served-state.ts';
+import type { Entry } from '../../../../../machines/raft/events.ts';
+import { AppliedState } from '../../../../../src/core/replica/raft/applied-state.ts';
+import { ReplicatedState } from '../../../../../src/core/replica/raft/replicated-state.ts';
+import { VolatileDisk } from '../../../../../src/core/storage/volatile-disk.ts';
+import { runToEnd, type Sliced } from '../../../../../src/core/util/sliced.ts';
+import { ServedState } from '../../../../../src/server/stores/raft/state/served-state.ts';
 
 class PausingState extends ReplicatedState {
   override *applyEntry(index: number, entry: Entry): Sliced<null> {
@@ -23,10 +22,4 @@ it.each([
   const applied = new AppliedState(new PausingState(new ServedState()), new VolatileDisk(), deps);
   const entry = { term: 1, op, origin: { node: 'n1', incarnation: 1, floor: 1 }, number: 1, bytes: 1 };
   expect(() => runToEnd(applied.apply(1, [entry]))).toThrow('never pauses once its writes are visible');
-});
-
-it('a frozen view cannot be closed twice, which would release the checkpoint of another reader', () => {
-  const view = new StateItems().freeze();
-  view.close();
-  expect(view.close).toThrow('closed once');
 });

@@ -8,9 +8,9 @@ import { createScope } from '../../../../src/core/runtime/accelerate/scope.ts';
 import { check, type Model } from '../../../../src/tools/model-check/index.ts';
 import { drawOptions } from '../../../../src/tools/simulator/options.ts';
 import { createRun } from '../../../../src/tools/simulator/task.ts';
-import { simulateActors } from '../../../server/testing/scenario/simulate.ts';
-import { KeyRun } from '../../../server/testing/simulator/key-run.ts';
 import { ownershipModel } from '../../../tools/model-check/models/ownership.ts';
+import { simulateActors } from '../scenario/simulate.ts';
+import { KeyRun } from './key-run.ts';
 
 /**
  * Compares every chart of the catalogue with XState. The snapshots and events come from simulations: first

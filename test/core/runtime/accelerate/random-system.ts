@@ -1,5 +1,5 @@
 import type * as XState from 'xstate';
-import type { Tape } from '../../core/runtime/accelerate/tape.ts';
+import type { Tape } from './tape.ts';
 
 /** Random machines with children, timers, promises, callbacks, observables, refs in events and values that are no JSON. */
 

@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { assign, createMachine } from 'xstate';
-import { TABLE } from '../../src/core/platform/world/table.ts';
+import { TABLE } from '../../../src/core/platform/world/table.ts';
 import {
   always,
   assertOk,
@@ -16,10 +16,10 @@ import {
   scenario,
   simulate,
   startTestNode,
-} from '../../src/main/testing.ts';
-import { WallClocks } from '../../src/tools/processes/wall-clocks.ts';
-import { callEntry, MONOTONIC, RANDOM, WAITING, WALL } from '../core/platform/world/samples.ts';
-import { simulateActors } from '../server/testing/scenario/simulate.ts';
+} from '../../../src/main/testing.ts';
+import { WallClocks } from '../../../src/tools/processes/wall-clocks.ts';
+import { callEntry, MONOTONIC, RANDOM, WAITING, WALL } from '../../core/platform/world/samples.ts';
+import { simulateActors } from '../testing/scenario/simulate.ts';
 
 /** Runs each entry of the world's table through each tool. */
 
@@ -223,7 +223,7 @@ it('clock-skew shifts all wall clocks of a Node program', () => {
   const clocks = new WallClocks(directory, ['n1']);
   clocks.set('n1', -1e11);
   // The clock runs, so a sample is tried until it falls into one millisecond.
-  const program = `const { WALL } = require(${JSON.stringify(join(import.meta.dirname, '../core/platform/world/samples.ts'))});
+  const program = `const { WALL } = require(${JSON.stringify(join(import.meta.dirname, '../../core/platform/world/samples.ts'))});
     const agrees = (test) => Array.from({ length: 1000 }).some(() => test(Date.now()));
     JSON.stringify([Date.now(), Object.keys(WALL).filter((path) => !agrees(WALL[path]))])`;
   const env = { ...process.env, ...clocks.variablesOf('n1') };

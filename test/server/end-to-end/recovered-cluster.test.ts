@@ -1,10 +1,10 @@
 import { spawnSync } from 'node:child_process';
 import { rmSync } from 'node:fs';
 import { afterEach, expect, it } from 'vitest';
-import { inspectDirectory } from '../../src/tools/cli/inspect-data.ts';
-import { SOAK } from '../support/more.ts';
-import { DurableCluster } from './durable-cluster.ts';
-import { BUNDLE } from './node-process.ts';
+import { inspectDirectory } from '../../../src/tools/cli/inspect-data.ts';
+import { DurableCluster } from '../../end-to-end/durable-cluster.ts';
+import { BUNDLE } from '../../end-to-end/node-process.ts';
+import { SOAK } from '../../support/more.ts';
 
 /** `actorum admin recover` on the directories of real nodes. */
 
