@@ -3,7 +3,7 @@ import { spawn } from 'node:child_process';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { fileURLToPath } from 'node:url';
-import { parseJson } from '../machines/parse-json.ts';
+import { parseJson } from '../machines/util/parse-json.ts';
 import { numberOption, oneOf } from '../src/core/util/usage.ts';
 import type { RunResults } from '../src/tools/processes/results.ts';
 import type { Percentiles } from '../src/tools/util/percentiles.ts';

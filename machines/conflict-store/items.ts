@@ -1,7 +1,7 @@
 import type { VectorEntry, VersionVector } from '../clocks/version-vector.ts';
-import type { Json } from '../json.ts';
 import type { LwwEntry } from '../register/lww-entry.ts';
 import type { Versions } from '../register/versions.ts';
+import type { Json } from '../util/json.ts';
 
 /**
  * An item is the unit that nodes of the conflict store compare and replicate: all data of one key in one mode, either

@@ -1,4 +1,4 @@
-import type { Json } from '../json.ts';
+import type { Json } from '../util/json.ts';
 
 /**
  * These types describe the operations of the conflict store, and their outcomes. They use lists of pairs in place of

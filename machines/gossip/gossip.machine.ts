@@ -1,7 +1,7 @@
 import { setup } from 'xstate';
 import { chartActions } from '../chart.ts';
 import type { PackedItem } from '../conflict-store/items.ts';
-import { fraction, nextRandom, type RandomState } from '../random.ts';
+import { fraction, nextRandom, type RandomState } from '../util/random.ts';
 import { type Findings, isNothing } from './messages.ts';
 
 /**

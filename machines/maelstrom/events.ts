@@ -1,7 +1,7 @@
 import type { GossipMessage } from '../gossip/messages.ts';
-import type { Json } from '../json.ts';
 import type { JsonEvent, Opaque } from '../operations.ts';
 import type { PeerMessage } from '../raft/events.ts';
+import type { Json } from '../util/json.ts';
 
 /** The messages between nodes. The workload decides which of them a cluster uses. */
 export type NodeMessage = PeerMessage | GossipMessage;

@@ -1,8 +1,8 @@
 import { vectorToObject } from '../clocks/version-vector.ts';
-import type { Json } from '../json.ts';
 import { type NodeOutcome, type Opaque, REGISTER_REPLY_FIELDS, type RegisterOutcome } from '../operations.ts';
 import type { Membership } from '../raft/types.ts';
 import type { RywOutcome } from '../session/operations.ts';
+import type { Json } from '../util/json.ts';
 import type { ClientRequest, ClientResponse, MaelstromEffect, MaelstromEvent, ReplyTo } from './events.ts';
 
 /** This file builds the bodies of Maelstrom replies, and counts messages for the I/O chart. */

@@ -1,6 +1,6 @@
-import { invariant } from '../assert.ts';
 import { ERROR } from '../error-codes.ts';
 import type { ErrorOutcome } from '../operations.ts';
+import { invariant } from '../util/assert.ts';
 import type { ChangeMembersOperation } from './admin.ts';
 import type { RaftContext } from './context.ts';
 import { lastIndex, termAt } from './log.ts';

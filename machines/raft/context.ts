@@ -1,5 +1,5 @@
-import { invariant } from '../assert.ts';
-import type { RandomState } from '../random.ts';
+import { invariant } from '../util/assert.ts';
+import type { RandomState } from '../util/random.ts';
 import { drawElectionTimeout, type ElectionTimeout } from './election-timeout.ts';
 import type { Entry, QueuedRead } from './events.ts';
 import { emptyLog, type Log, type LogBase, lastIndex, logOf, slice } from './log.ts';

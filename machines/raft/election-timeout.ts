@@ -1,4 +1,4 @@
-import { fraction, nextRandom, type RandomState } from '../random.ts';
+import { fraction, nextRandom, type RandomState } from '../util/random.ts';
 import { type Log, lastTerm } from './log.ts';
 import { isSoleVoter } from './membership.ts';
 import type { Membership } from './types.ts';

@@ -1,5 +1,5 @@
-import { invariant } from '../assert.ts';
 import type { EventOf } from '../chart.ts';
+import { invariant } from '../util/assert.ts';
 import {
   type DropReason,
   NO_ADMIN_REQUESTS,

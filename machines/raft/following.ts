@@ -1,4 +1,4 @@
-import { invariant } from '../assert.ts';
+import { invariant } from '../util/assert.ts';
 import { planCheckpoint } from './checkpoints.ts';
 import { decide, NOTHING_DECIDED, type RaftContext } from './context.ts';
 import { awaitedIndex } from './discard.ts';

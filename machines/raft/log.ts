@@ -1,5 +1,5 @@
-import { invariant } from '../assert.ts';
-import { bisect } from '../bisect.ts';
+import { invariant } from '../util/assert.ts';
+import { bisect } from '../util/bisect.ts';
 import type { Entry } from './events.ts';
 
 /** The base of a log is the last entry that compaction has removed. The log begins after it (paper section 7). */

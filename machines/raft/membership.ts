@@ -1,4 +1,4 @@
-import { sameJson } from '../json.ts';
+import { sameJson } from '../util/json.ts';
 import type { ChangeMembersOperation } from './admin.ts';
 import type { Entry, MembershipOperation } from './events.ts';
 import { isLost, majority, reachedByMajority } from './quorum.ts';

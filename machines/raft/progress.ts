@@ -1,4 +1,4 @@
-import { invariant } from '../assert.ts';
+import { invariant } from '../util/assert.ts';
 import type { PlannedAppend, PlannedChunk, Progress, RaftContext, ReplicationState } from './context.ts';
 import { hasDiscardedMatch } from './discard.ts';
 import type { AppendResponse } from './events.ts';

@@ -1,4 +1,4 @@
-import { invariant } from '../assert.ts';
+import { invariant } from '../util/assert.ts';
 import type { Progress, RaftContext } from './context.ts';
 import type { RaftEffect, SnapshotResponse } from './events.ts';
 import { applyMatch, copyProgress, enterState, type FollowerPlan, NO_APPENDS } from './progress.ts';

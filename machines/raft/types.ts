@@ -1,4 +1,4 @@
-import type { Json } from '../json.ts';
+import type { Json } from '../util/json.ts';
 
 /** These types describe members, checkpoints and snapshots. The chart, the messages and the disk all use them. */
 

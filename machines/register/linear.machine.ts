@@ -1,8 +1,8 @@
 import { setup } from 'xstate';
 import { chartActions } from '../chart.ts';
 import { ERROR } from '../error-codes.ts';
-import { excerpt, type Json, sameJson } from '../json.ts';
 import type { ErrorOutcome, RegisterOperation, RegisterOutcome } from '../operations.ts';
+import { excerpt, type Json, sameJson } from '../util/json.ts';
 import { ABSENT, type Encoding, overwrite, viewOf } from './values.ts';
 
 /**

@@ -1,5 +1,5 @@
 import type { VectorEntry } from '../clocks/version-vector.ts';
-import { canonical, type Json } from '../json.ts';
+import { canonical, type Json } from '../util/json.ts';
 
 /** The entry of a key under last-writer-wins: its latest write or deletion. */
 export type LwwEntry = {

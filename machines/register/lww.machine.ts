@@ -1,6 +1,6 @@
 import { setup } from 'xstate';
 import { chartActions } from '../chart.ts';
-import type { Json } from '../json.ts';
+import type { Json } from '../util/json.ts';
 import { compareEntries, type LwwEntry } from './lww-entry.ts';
 
 /**

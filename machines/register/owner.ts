@@ -1,5 +1,5 @@
 import { type VersionVector, vectorOf } from '../clocks/version-vector.ts';
-import { fraction, nextRandom, type RandomState } from '../random.ts';
+import { fraction, nextRandom, type RandomState } from '../util/random.ts';
 import { isWildcard, type Lineage, parseActor } from './lineage.ts';
 
 /**

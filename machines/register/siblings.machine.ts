@@ -1,7 +1,7 @@
 import { setup } from 'xstate';
 import { chartActions } from '../chart.ts';
 import type { VersionVector } from '../clocks/version-vector.ts';
-import type { Json } from '../json.ts';
+import type { Json } from '../util/json.ts';
 import type { Owner } from './owner.ts';
 import {
   type Minted,

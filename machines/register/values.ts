@@ -1,5 +1,5 @@
-import type { Json } from '../json.ts';
-import { fromJson } from '../parse-json.ts';
+import type { Json } from '../util/json.ts';
+import { fromJson } from '../util/parse-json.ts';
 
 /** A byte string, held in a JavaScript string with one code unit per byte. Such strings compare as their bytes do. */
 export type Bytes = string;

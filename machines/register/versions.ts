@@ -1,6 +1,6 @@
-import { InvariantViolation } from '../assert.ts';
 import { join, type VectorEntry, type VersionVector, vectorOf } from '../clocks/version-vector.ts';
-import type { Json } from '../json.ts';
+import { InvariantViolation } from '../util/assert.ts';
+import type { Json } from '../util/json.ts';
 import { includes, isWildcard, type Lineage, NO_LINEAGE, parseActor, prune, WILDCARD } from './lineage.ts';
 import { isAlone, isOwn, MAX_COUNT, MAX_NAMES, type Owner, ownActor, plausible } from './owner.ts';
 

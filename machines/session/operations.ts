@@ -1,4 +1,4 @@
-import type { Json } from '../json.ts';
+import type { Json } from '../util/json.ts';
 
 /** A read-your-writes read. Any replica may serve it once it has applied everything that the client has seen. */
 export type RywReadOperation = {

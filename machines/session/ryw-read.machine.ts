@@ -1,8 +1,8 @@
 import { setup } from 'xstate';
 import { chartActions } from '../chart.ts';
 import { ERROR } from '../error-codes.ts';
-import type { Json } from '../json.ts';
 import type { ErrorOutcome, RegisterOutcome } from '../operations.ts';
+import type { Json } from '../util/json.ts';
 import type { RywOutcome } from './operations.ts';
 
 /**

@@ -1,6 +1,6 @@
 import { catchError, concatMap, defer, EMPTY, NEVER, Observable, repeat, type Subscription, tap } from 'rxjs';
-import type { Json } from '../../machines/json.ts';
-import { fromJson } from '../../machines/parse-json.ts';
+import type { Json } from '../../machines/util/json.ts';
+import { fromJson } from '../../machines/util/parse-json.ts';
 import type { ClientConnection } from './connection.ts';
 import { type ClusterNode, Nodes } from './nodes.ts';
 import { after, nowMs } from './platform.ts';

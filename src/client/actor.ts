@@ -1,7 +1,7 @@
 import { catchError, concat, concatMap, map, Observable, of, scan, startWith, takeUntil, tap } from 'rxjs';
 import type { AnyStateMachine, ContextFrom, EmittedFrom, EventFrom, InputFrom, StateValueFrom } from 'xstate';
-import { fromJson } from '../../machines/parse-json.ts';
 import type { Repair } from '../../machines/server/actor-requests.ts';
+import { fromJson } from '../../machines/util/parse-json.ts';
 import { abortable, aborts } from '../core/util/abort.ts';
 import { ACCEPTED_STREAM, type Followed, followActor, type Listeners } from './actor-streams.ts';
 import type { ClientConnection } from './connection.ts';

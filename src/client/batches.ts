@@ -1,5 +1,5 @@
-import type { Json } from '../../machines/json.ts';
-import { parseJson } from '../../machines/parse-json.ts';
+import type { Json } from '../../machines/util/json.ts';
+import { parseJson } from '../../machines/util/parse-json.ts';
 import { type Attempt, Attempts, type Send } from './attempts.ts';
 import type { ClusterNode } from './nodes.ts';
 import { after, nowMs } from './platform.ts';

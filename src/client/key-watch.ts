@@ -10,7 +10,7 @@ import {
   repeat,
   timer,
 } from 'rxjs';
-import { fromJson } from '../../machines/parse-json.ts';
+import { fromJson } from '../../machines/util/parse-json.ts';
 import { abortable } from '../core/util/abort.ts';
 import type { ClientConnection } from './connection.ts';
 import { type Entry, getEntry, keyPathOf, listEntries, type Target, textOf } from './reads.ts';

@@ -1,6 +1,6 @@
-import type { Json } from '../../machines/json.ts';
-import { parseJson } from '../../machines/parse-json.ts';
 import { parseToken, type SessionToken } from '../../machines/session/token.ts';
+import type { Json } from '../../machines/util/json.ts';
+import { parseJson } from '../../machines/util/parse-json.ts';
 import { parseDate, wallClockMs } from './platform.ts';
 import type { ClusterRequest } from './request.ts';
 import { inBrief, type Refusal } from './request-failed.ts';

@@ -18,7 +18,7 @@ import {
   toPromise,
   waitFor,
 } from 'xstate';
-import { withoutTypes } from '../../machines/json-text.ts';
+import { withoutTypes } from '../../machines/util/json-text.ts';
 import { type ConnectOptions, connect, type RefusedEvent } from '../../src/client/index.ts';
 import { plainText, revive, richText } from '../../src/client/wire/rich-json.ts';
 import { NamedTimers } from '../../src/core/platform/clock.ts';

@@ -1,7 +1,7 @@
 // A round of anti-entropy had a fixed timeout. If one of its messages needed longer, the response was ignored, and the
 // next round sent the same message again.
 import { expect, it } from 'vitest';
-import { canonical } from '../../machines/json.ts';
+import { canonical } from '../../machines/util/json.ts';
 import { ReplicaCluster } from '../support/replica-cluster.ts';
 
 it('replicas that differ widely converge over a link that needs several timeouts for one message', () => {

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
-import { lengthOf } from '../../machines/json.ts';
 import type { RegisterOperation } from '../../machines/operations.ts';
 import type { AppendRequest, ForwardResponse, PeerMessage } from '../../machines/raft/events.ts';
+import { lengthOf } from '../../machines/util/json.ts';
 import { RaftReplica } from '../../src/core/replica/raft/raft-replica.ts';
 import { RegisterStore } from '../../src/core/replica/raft/registers/register-store.ts';
 import { NodeStreams } from '../../src/core/replica/replica.ts';

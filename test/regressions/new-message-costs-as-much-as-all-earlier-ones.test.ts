@@ -1,7 +1,7 @@
 /** The solutions of broadcast and g-set encoded all their elements as JSON to find out whether a received one was new. */
 import * as fc from 'fast-check';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
-import type { Json } from '../../machines/json.ts';
+import type { Json } from '../../machines/util/json.ts';
 import { NodeActor } from '../../src/core/maelstrom/protocol/node-actor.ts';
 import { SOLUTIONS } from '../../src/core/maelstrom/solutions.ts';
 

@@ -1,5 +1,5 @@
 import { NEVER, Subject } from 'rxjs';
-import type { Json } from '../../machines/json.ts';
+import type { Json } from '../../machines/util/json.ts';
 import { StateItems } from '../../src/core/replica/raft/state-items.ts';
 import type { Tracer } from '../../src/core/trace/tracer.ts';
 import { runToEnd } from '../../src/core/util/sliced.ts';

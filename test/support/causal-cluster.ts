@@ -1,6 +1,4 @@
 import { compare, join, type VectorEntry, type VersionVector } from '../../machines/clocks/version-vector.ts';
-import { canonical, type Json } from '../../machines/json.ts';
-import type { RandomState } from '../../machines/random.ts';
 import { parseActor } from '../../machines/register/lineage.ts';
 import { isAlone, type Owner, ownActor, raisedFloor } from '../../machines/register/owner.ts';
 import {
@@ -13,6 +11,8 @@ import {
   type Versions,
   write,
 } from '../../machines/register/versions.ts';
+import { canonical, type Json } from '../../machines/util/json.ts';
+import type { RandomState } from '../../machines/util/random.ts';
 
 /**
  * The number of a write or a deletion. A write stores its own number as the value, so each value identifies

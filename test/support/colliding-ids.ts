@@ -1,4 +1,4 @@
-import { fraction, nextRandom } from '../../machines/random.ts';
+import { fraction, nextRandom } from '../../machines/util/random.ts';
 import { hashPosition } from '../../src/core/replica/gossip/digest-trie.ts';
 
 /**

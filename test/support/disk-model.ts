@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
-import type { Json } from '../../machines/json.ts';
 import type { Entry } from '../../machines/raft/events.ts';
 import type { Checkpoint, StateItem } from '../../machines/raft/types.ts';
+import type { Json } from '../../machines/util/json.ts';
 import { loadEntries } from '../../src/core/replica/raft/applied-state.ts';
 import type { DiskWrite, StateChange } from '../../src/core/runtime/ports.ts';
 import { type DurableDisk, type Opened, openDisk } from '../../src/core/storage/durable-disk.ts';

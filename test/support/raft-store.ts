@@ -1,6 +1,6 @@
-import { canonical, type Json } from '../../machines/json.ts';
 import type { Entry, RaftEffect } from '../../machines/raft/events.ts';
 import type { Checkpoint, StateItem } from '../../machines/raft/types.ts';
+import { canonical, type Json } from '../../machines/util/json.ts';
 
 /** The state at a checkpoint, with its items in the order of their keys. */
 export type StoredState = { readonly checkpoint: Checkpoint; readonly items: readonly StateItem[] };

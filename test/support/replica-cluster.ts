@@ -1,7 +1,7 @@
 import type { Item } from '../../machines/conflict-store/items.ts';
-import { canonical, type Json } from '../../machines/json.ts';
 import type { ClientResponse } from '../../machines/maelstrom/events.ts';
 import type { NodeOperation, NodeOutcome } from '../../machines/operations.ts';
+import { canonical, type Json } from '../../machines/util/json.ts';
 import { ConflictStoreReplica } from '../../src/core/replica/gossip/conflict-store-replica.ts';
 import { isTombstone } from '../../src/core/replica/gossip/items.ts';
 import { NodeStreams } from '../../src/core/replica/replica.ts';

@@ -1,4 +1,4 @@
-import type { Json } from '../../machines/json.ts';
+import type { Json } from '../../machines/util/json.ts';
 import type { Disk, DiskFailure, DiskWrite, Restored } from '../../src/core/runtime/ports.ts';
 
 type Store = { readonly items: Map<string, string>; counters: { [name: string]: Json } };

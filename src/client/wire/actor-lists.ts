@@ -1,6 +1,6 @@
-import type { Json } from '../../../machines/json.ts';
-import { fromJson } from '../../../machines/parse-json.ts';
 import type { ActorStatus } from '../../../machines/server/actor-requests.ts';
+import type { Json } from '../../../machines/util/json.ts';
+import { fromJson } from '../../../machines/util/parse-json.ts';
 import { isActiveIn, parseStatePath } from '../../core/util/state-paths.ts';
 
 /** What all actors in a group of a store share. `value` is JSON, and `version` is empty for none. */

@@ -1,5 +1,5 @@
-import { type JsonText, TYPES_MARK } from '../../../machines/json-text.ts';
-import { fromJson } from '../../../machines/parse-json.ts';
+import { type JsonText, TYPES_MARK } from '../../../machines/util/json-text.ts';
+import { fromJson } from '../../../machines/util/parse-json.ts';
 import { nameClass } from '../../core/util/class-name.ts';
 import {
   binaryKindOf,

@@ -1,4 +1,4 @@
-import { fromJson } from '../../../machines/parse-json.ts';
+import { fromJson } from '../../../machines/util/parse-json.ts';
 import { hash } from '../../core/util/hash.ts';
 
 /**

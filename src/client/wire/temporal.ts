@@ -1,5 +1,5 @@
 /// <reference lib="esnext.temporal" preserve="true" />
-import { fromJson } from '../../../machines/parse-json.ts';
+import { fromJson } from '../../../machines/util/parse-json.ts';
 
 /**
  * Temporal values as JSON: their standard text, and a kind such as `Temporal.Instant`. The text balances fractions of a

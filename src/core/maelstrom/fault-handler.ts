@@ -1,7 +1,7 @@
 import * as v from 'valibot';
 import { ERROR } from '../../../machines/error-codes.ts';
-import type { Json } from '../../../machines/json.ts';
-import { parseJson } from '../../../machines/parse-json.ts';
+import type { Json } from '../../../machines/util/json.ts';
+import { parseJson } from '../../../machines/util/parse-json.ts';
 import type { Disk } from '../runtime/ports.ts';
 import { parseWithSchema } from '../wire/messages.ts';
 import { type Fields, isCount, isFields } from '../wire/values.ts';

@@ -1,5 +1,5 @@
-import type { Json } from '../../../machines/json.ts';
 import type { MaelstromEvent } from '../../../machines/maelstrom/events.ts';
+import type { Json } from '../../../machines/util/json.ts';
 import type { ActorStep } from '../runtime/chart-actor.ts';
 import { NAMELESS } from '../trace/format.ts';
 import type { Tracer } from '../trace/tracer.ts';

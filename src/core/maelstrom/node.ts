@@ -1,7 +1,7 @@
 import type { Observable } from 'rxjs';
-import { invariant } from '../../../machines/assert.ts';
 import type { MaelstromEffect, MaelstromEvent } from '../../../machines/maelstrom/events.ts';
 import { maelstromIoMachine } from '../../../machines/maelstrom/maelstrom-io.machine.ts';
+import { invariant } from '../../../machines/util/assert.ts';
 import type { ConflictStoreReplica } from '../replica/gossip/conflict-store-replica.ts';
 import type { RaftReplica } from '../replica/raft/raft-replica.ts';
 import type { CheckableStateMachine } from '../replica/raft/state-machine.ts';

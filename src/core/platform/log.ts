@@ -1,5 +1,5 @@
 import { type Logger as Pino, pino } from 'pino';
-import { fromJson } from '../../../machines/parse-json.ts';
+import { fromJson } from '../../../machines/util/parse-json.ts';
 import { wallMs } from './clock.ts';
 
 /** The levels of log messages. The log goes to stderr, because stdout belongs to the protocol. */

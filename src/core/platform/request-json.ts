@@ -1,7 +1,7 @@
 import { type IncomingMessage, request as requestHttp } from 'node:http';
 import { type RequestOptions, request as requestHttps } from 'node:https';
 import { text } from 'node:stream/consumers';
-import { parseJson } from '../../../machines/parse-json.ts';
+import { parseJson } from '../../../machines/util/parse-json.ts';
 import type { HttpAddress } from './http-address.ts';
 
 export type JsonRequest = Omit<HttpAddress, 'url'> & {

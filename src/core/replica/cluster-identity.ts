@@ -1,4 +1,4 @@
-import type { Json } from '../../../machines/json.ts';
+import type { Json } from '../../../machines/util/json.ts';
 import { hash } from '../util/hash.ts';
 
 type MessageBody = { readonly [name: string]: Json };

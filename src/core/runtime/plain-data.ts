@@ -1,4 +1,4 @@
-import { fromJson } from '../../../machines/parse-json.ts';
+import { fromJson } from '../../../machines/util/parse-json.ts';
 import { formatStatePath } from '../util/state-paths.ts';
 
 /** Formats an XState state value as text: `paid`, or `shipping.packed` for a nested state. Commas separate regions. */

@@ -1,9 +1,9 @@
 import { Observable } from 'rxjs';
-import type { Json } from '../../../machines/json.ts';
-import { fromJson } from '../../../machines/parse-json.ts';
 import type { RestoredState } from '../../../machines/raft/context.ts';
 import type { Entry, RaftEffect } from '../../../machines/raft/events.ts';
 import type { Checkpoint, StateItem } from '../../../machines/raft/types.ts';
+import type { Json } from '../../../machines/util/json.ts';
+import { fromJson } from '../../../machines/util/parse-json.ts';
 
 /**
  * This file declares the ports through which a node reaches the outside world: clocks, timers, disk and network. A real

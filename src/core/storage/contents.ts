@@ -1,6 +1,6 @@
-import { invariant } from '../../../machines/assert.ts';
-import type { Json } from '../../../machines/json.ts';
 import type { Checkpoint } from '../../../machines/raft/types.ts';
+import { invariant } from '../../../machines/util/assert.ts';
+import type { Json } from '../../../machines/util/json.ts';
 import type { DiskWrite, StateChange } from '../runtime/ports.ts';
 import type { DiskCallback, Draft } from './draft.ts';
 import type { Engine, Key, Put } from './engine.ts';

@@ -1,4 +1,4 @@
-import { invariant } from '../../../machines/assert.ts';
+import { invariant } from '../../../machines/util/assert.ts';
 import type { DiskFailure } from '../runtime/ports.ts';
 import type { Key, Put } from './engine.ts';
 import type { Garbage } from './garbage.ts';

@@ -1,7 +1,7 @@
-import { invariant } from '../../../machines/assert.ts';
 import type { RestoredState } from '../../../machines/raft/context.ts';
 import type { Entry } from '../../../machines/raft/events.ts';
 import type { Checkpoint } from '../../../machines/raft/types.ts';
+import { invariant } from '../../../machines/util/assert.ts';
 import type {
   Disk,
   DiskFailure,

@@ -1,6 +1,6 @@
 import { sha256 } from '@noble/hashes/sha2.js';
 import { bytesToHex } from '@noble/hashes/utils.js';
-import { invariant } from '../../../machines/assert.ts';
+import { invariant } from '../../../machines/util/assert.ts';
 import { type Key, MAX_KEY_BYTES } from './engine.ts';
 
 /**

@@ -1,5 +1,5 @@
-import type { Json } from '../../../machines/json.ts';
-import { fromJson } from '../../../machines/parse-json.ts';
+import type { Json } from '../../../machines/util/json.ts';
+import { fromJson } from '../../../machines/util/parse-json.ts';
 import { crc32 } from '../util/hash.ts';
 import {
   locateStrings,

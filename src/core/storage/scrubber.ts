@@ -1,4 +1,4 @@
-import { invariant } from '../../../machines/assert.ts';
+import { invariant } from '../../../machines/util/assert.ts';
 import type { Engine, Key } from './engine.ts';
 import { batchOf, describeKey, isWellFormedKey, rangeAfter, stateTable, withoutBatch } from './keys.ts';
 import type { Codec } from './records.ts';

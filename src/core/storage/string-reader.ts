@@ -1,5 +1,5 @@
 import { LRUCache } from 'lru-cache';
-import type { Json } from '../../../machines/json.ts';
+import type { Json } from '../../../machines/util/json.ts';
 import { crc32 } from '../util/hash.ts';
 import type { Engine, Key } from './engine.ts';
 import { describeKey } from './keys.ts';

@@ -1,5 +1,5 @@
-import type { Json } from '../../../machines/json.ts';
 import type { Checkpoint } from '../../../machines/raft/types.ts';
+import type { Json } from '../../../machines/util/json.ts';
 import { canOpen, describeWriter, PREVIOUS_FORMAT } from '../wire/format.ts';
 import type { Engine, Key, Put } from './engine.ts';
 import { type SuperblockSlot, superblockKey } from './keys.ts';

@@ -1,6 +1,6 @@
-import { invariant } from '../../../machines/assert.ts';
-import { type Json, lengthOf } from '../../../machines/json.ts';
 import type { Checkpoint, StateItem } from '../../../machines/raft/types.ts';
+import { invariant } from '../../../machines/util/assert.ts';
+import { type Json, lengthOf } from '../../../machines/util/json.ts';
 import {
   type Disk,
   type DiskWrite,

@@ -1,5 +1,5 @@
-import type { Json } from '../../../machines/json.ts';
 import { firstIndexOfTerm, type Log, termAt } from '../../../machines/raft/log.ts';
+import type { Json } from '../../../machines/util/json.ts';
 import { type Fields, isObject } from '../util/containers.ts';
 import { truncated } from '../util/format.ts';
 import type { Edit } from './format.ts';

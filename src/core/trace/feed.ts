@@ -1,5 +1,5 @@
 import { audit, merge, Subject, share, startWith } from 'rxjs';
-import { fromJson } from '../../../machines/parse-json.ts';
+import { fromJson } from '../../../machines/util/parse-json.ts';
 import type { TraceHeader, TraceRecord } from './format.ts';
 import { apply, emptyWorld, worldToJson } from './world.ts';
 

@@ -1,4 +1,4 @@
-import type { Json } from '../../../machines/json.ts';
+import type { Json } from '../../../machines/util/json.ts';
 
 /**
  * The trace of a run as JSON lines: first a header, then one record in each line, in the order of time. docs/visualize.md

@@ -1,4 +1,4 @@
-import { parseJson } from '../../../machines/parse-json.ts';
+import { parseJson } from '../../../machines/util/parse-json.ts';
 import { isFields } from '../wire/values.ts';
 import { TRACE_FORMAT, TRACE_VERSION, type TraceHeader, type TraceRecord } from './format.ts';
 

@@ -1,4 +1,4 @@
-import type { Json } from '../../../machines/json.ts';
+import type { Json } from '../../../machines/util/json.ts';
 import { formatStatePath } from '../util/state-paths.ts';
 import type { Edit, FaultRecord, StateValue, StepRecord, TraceRecord, VerdictRecord } from './format.ts';
 

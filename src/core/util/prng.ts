@@ -1,4 +1,4 @@
-import { fraction, nextRandom } from '../../../machines/random.ts';
+import { fraction, nextRandom } from '../../../machines/util/random.ts';
 
 /** A seeded random generator. The same seed and the same calls give the same results, in every JavaScript engine. */
 export class Prng {

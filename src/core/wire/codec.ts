@@ -1,12 +1,12 @@
 import { ERROR } from '../../../machines/error-codes.ts';
-import type { Json } from '../../../machines/json.ts';
 import type {
   ClientRequest,
   MaelstromEvent,
   NodeMessage,
   ReplyTo,
 } from '../../../machines/maelstrom/events.ts';
-import { fromJson } from '../../../machines/parse-json.ts';
+import type { Json } from '../../../machines/util/json.ts';
+import { fromJson } from '../../../machines/util/parse-json.ts';
 import { quoted } from '../util/format.ts';
 import {
   ECHO,

@@ -1,5 +1,5 @@
 import * as v from 'valibot';
-import type { Json } from '../../../machines/json.ts';
+import type { Json } from '../../../machines/util/json.ts';
 import { isStorable, STORABLE } from './values.ts';
 
 /** Schemas of fields that several kinds of requests have. */

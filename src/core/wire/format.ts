@@ -1,5 +1,5 @@
 import { Subject } from 'rxjs';
-import { invariant } from '../../../machines/assert.ts';
+import { invariant } from '../../../machines/util/assert.ts';
 
 /**
  * The newest format that this release reads and writes. One number covers all that another release may have to read:

@@ -1,5 +1,5 @@
-import type { Json } from '../../../machines/json.ts';
 import type { Encoding, KeyState } from '../../../machines/register/values.ts';
+import type { Json } from '../../../machines/util/json.ts';
 
 /**
  * A `KeyState` in checkpoints and snapshots. With a `valueId`, the value is stored apart, and null here. Only this file

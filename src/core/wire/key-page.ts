@@ -1,7 +1,7 @@
-import { bisect } from '../../../machines/bisect.ts';
-import type { Json } from '../../../machines/json.ts';
-import { fromJson } from '../../../machines/parse-json.ts';
 import { type Bytes, ENCODINGS } from '../../../machines/register/values.ts';
+import { bisect } from '../../../machines/util/bisect.ts';
+import type { Json } from '../../../machines/util/json.ts';
+import { fromJson } from '../../../machines/util/parse-json.ts';
 import { isBytes } from './key-bytes.ts';
 import { decodeKey, encodeKey, type KeyItem, valueBytesOf, valueIdOf } from './key-item.ts';
 import { fromJsonBytes, toJsonBytes } from './packing.ts';

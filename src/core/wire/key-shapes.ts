@@ -1,5 +1,5 @@
-import { parseJson } from '../../../machines/parse-json.ts';
 import { ENCODINGS } from '../../../machines/register/values.ts';
+import { parseJson } from '../../../machines/util/parse-json.ts';
 import { isBytes } from './key-bytes.ts';
 import { decodeKey, type KeyItem, valueBytesOf, valueIdOf } from './key-item.ts';
 import { encodeRecord, PageReader } from './key-page.ts';

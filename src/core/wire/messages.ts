@@ -5,9 +5,9 @@ import {
   type StoreOperation,
   type VectorPairs,
 } from '../../../machines/conflict-store/operations.ts';
-import type { Json } from '../../../machines/json.ts';
 import type { NodeOperation, Opaque } from '../../../machines/operations.ts';
 import type { AdminOperation } from '../../../machines/raft/admin.ts';
+import type { Json } from '../../../machines/util/json.ts';
 import { hasLog, WORKLOADS, type Workload } from '../../../machines/workloads.ts';
 import { quoted } from '../util/format.ts';
 import { inWords } from '../util/usage.ts';

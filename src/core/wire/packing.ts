@@ -1,7 +1,7 @@
 import { LRUCache } from 'lru-cache';
-import type { Json } from '../../../machines/json.ts';
-import { fromJson } from '../../../machines/parse-json.ts';
 import type { Bytes } from '../../../machines/register/values.ts';
+import type { Json } from '../../../machines/util/json.ts';
+import { fromJson } from '../../../machines/util/parse-json.ts';
 import { isBytes } from './key-bytes.ts';
 
 /**

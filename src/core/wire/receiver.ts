@@ -7,7 +7,7 @@ import type {
   ReplyTo,
 } from '../../../machines/maelstrom/events.ts';
 import type { JsonEvent, NodeOperation } from '../../../machines/operations.ts';
-import { fromJson } from '../../../machines/parse-json.ts';
+import { fromJson } from '../../../machines/util/parse-json.ts';
 import { hasLog, type Workload } from '../../../machines/workloads.ts';
 import { quoted } from '../util/format.ts';
 import {

@@ -1,5 +1,5 @@
-import type { Json } from '../../../machines/json.ts';
-import { fromJson } from '../../../machines/parse-json.ts';
+import type { Json } from '../../../machines/util/json.ts';
+import { fromJson } from '../../../machines/util/parse-json.ts';
 import { quoted } from '../util/format.ts';
 
 export type Fields = { readonly [name: string]: unknown };

@@ -1,7 +1,7 @@
 import type { Observable } from 'rxjs';
-import type { Json } from '../../../machines/json.ts';
-import type { JsonText } from '../../../machines/json-text.ts';
-import { fromJson } from '../../../machines/parse-json.ts';
+import type { Json } from '../../../machines/util/json.ts';
+import type { JsonText } from '../../../machines/util/json-text.ts';
+import { fromJson } from '../../../machines/util/parse-json.ts';
 import {
   type CountGroup,
   FILTER_NAMES,

@@ -1,6 +1,6 @@
 import { once } from 'node:events';
-import { fromJson } from '../../../machines/parse-json.ts';
 import { REPAIR_NAMES, REPAIRS, STATUSES } from '../../../machines/server/actor-requests.ts';
+import { fromJson } from '../../../machines/util/parse-json.ts';
 import type { ActorState, ClusterActor } from '../../client/actor.ts';
 import type { ActorFilter } from '../../client/actor-list.ts';
 import { Cluster } from '../../client/cluster.ts';

@@ -2,7 +2,7 @@ import { createReadStream, createWriteStream, existsSync, renameSync, rmSync, st
 import { dirname } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { pipeline } from 'node:stream/promises';
-import { fromJson, parseJson } from '../../../machines/parse-json.ts';
+import { fromJson, parseJson } from '../../../machines/util/parse-json.ts';
 import { monotonicMs, sleep } from '../../core/platform/clock.ts';
 import { freshSeed } from '../../core/platform/entropy.ts';
 import { type HttpAddress, readHttpAddress } from '../../core/platform/http-address.ts';

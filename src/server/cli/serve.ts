@@ -1,6 +1,6 @@
 import { readFileSync } from 'node:fs';
 import { MODES } from '../../../machines/conflict-store/operations.ts';
-import { fromJson } from '../../../machines/parse-json.ts';
+import { fromJson } from '../../../machines/util/parse-json.ts';
 import { tuneCompilers } from '../../core/platform/compilers.ts';
 import { tuneHeap } from '../../core/platform/heap.ts';
 import { onLauncherExit } from '../../core/platform/launcher.ts';

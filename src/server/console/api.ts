@@ -1,6 +1,6 @@
 import { useEffect, useState } from 'preact/hooks';
 import { BehaviorSubject, EMPTY, fromEvent, merge, repeat, Subject, startWith, switchMap } from 'rxjs';
-import { parseJson } from '../../../machines/parse-json.ts';
+import { parseJson } from '../../../machines/util/parse-json.ts';
 import { RICH_JSON } from '../../client/wire/rich-json.ts';
 import { abortable, aborts } from '../../core/util/abort.ts';
 import { messageOf } from '../../core/util/format.ts';

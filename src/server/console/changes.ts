@@ -1,7 +1,7 @@
 import { useEffect, useRef, useState } from 'preact/hooks';
 import { BehaviorSubject, Subject } from 'rxjs';
-import { canonical, type Json } from '../../../machines/json.ts';
-import { fromJson, parseJson } from '../../../machines/parse-json.ts';
+import { canonical, type Json } from '../../../machines/util/json.ts';
+import { fromJson, parseJson } from '../../../machines/util/parse-json.ts';
 import { randomBits } from '../../client/platform.ts';
 import { RICH_JSON } from '../../client/wire/rich-json.ts';
 import { messageOf } from '../../core/util/format.ts';

@@ -1,6 +1,6 @@
 import type { ComponentChildren } from 'preact';
 import { useState } from 'preact/hooks';
-import { fromJson } from '../../../machines/parse-json.ts';
+import { fromJson } from '../../../machines/util/parse-json.ts';
 import { messageOf } from '../../core/util/format.ts';
 import { change, isUnsettled, useAction } from './changes.ts';
 import { localTimeText, nowMs } from './clock.ts';

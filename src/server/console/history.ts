@@ -1,4 +1,4 @@
-import type { Json } from '../../../machines/json.ts';
+import type { Json } from '../../../machines/util/json.ts';
 import { isFields } from '../../core/wire/values.ts';
 import { findTypeTag } from './kinds.ts';
 import type { ActorResponse, SentStep } from './responses.ts';

@@ -1,4 +1,4 @@
-import type { Json } from '../../../machines/json.ts';
+import type { Json } from '../../../machines/util/json.ts';
 import { encodeParameter } from '../../client/reads.ts';
 import { counted, truncated } from '../../core/util/format.ts';
 import { tint } from '../../tools/ui/inspect/page/labels.ts';

@@ -1,4 +1,4 @@
-import type { Json } from '../../../machines/json.ts';
+import type { Json } from '../../../machines/util/json.ts';
 import type { SentCause, SentExplanation, SentSnapshot } from '../../client/snapshots.ts';
 import type { CountGroup } from '../../client/wire/actor-lists.ts';
 import type { StateValue } from '../../core/trace/format.ts';

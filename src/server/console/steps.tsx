@@ -1,5 +1,5 @@
 import { useLayoutEffect, useRef } from 'preact/hooks';
-import type { Json } from '../../../machines/json.ts';
+import type { Json } from '../../../machines/util/json.ts';
 import { shortened } from '../../core/util/format.ts';
 import { endedChildOf, INIT } from '../../core/xstate/events.ts';
 import { fullText } from '../../tools/steps/values.ts';

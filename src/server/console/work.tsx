@@ -1,5 +1,5 @@
 import { useState } from 'preact/hooks';
-import type { Json } from '../../../machines/json.ts';
+import type { Json } from '../../../machines/util/json.ts';
 import { counted } from '../../core/util/format.ts';
 import { isInternal } from '../../core/xstate/events.ts';
 import { Fields } from '../../tools/ui/inspect/page/context.tsx';

@@ -2,7 +2,7 @@ import type { IncomingMessage, ServerResponse } from 'node:http';
 import * as v from 'valibot';
 import type { EventFromLogic, InputFrom } from 'xstate';
 import { ERROR } from '../../../machines/error-codes.ts';
-import { fromJson } from '../../../machines/parse-json.ts';
+import { fromJson } from '../../../machines/util/parse-json.ts';
 import { conditions, createChecker, fields, settings } from '../../client/argument-checks.ts';
 import { COUNT, CREATION, EVENT, IDEMPOTENCY_KEY, NAME, STATE } from '../../client/signatures.ts';
 import { ActorSnapshot, type SentSnapshot } from '../../client/snapshots.ts';

@@ -6,8 +6,8 @@ import {
   ScalarType,
   fromJson as toMessage,
 } from '@bufbuild/protobuf';
-import { excerpt } from '../../../machines/json.ts';
-import { fromJson } from '../../../machines/parse-json.ts';
+import { excerpt } from '../../../machines/util/json.ts';
+import { fromJson } from '../../../machines/util/parse-json.ts';
 import { isFields } from '../../core/wire/values.ts';
 import { MAX_DEPTH } from './requests.ts';
 

@@ -1,7 +1,7 @@
 import { createHash } from 'node:crypto';
 import { ERROR } from '../../../machines/error-codes.ts';
-import type { Json } from '../../../machines/json.ts';
-import { fromJson } from '../../../machines/parse-json.ts';
+import type { Json } from '../../../machines/util/json.ts';
+import { fromJson } from '../../../machines/util/parse-json.ts';
 import { yieldToEventLoop } from '../../core/platform/clock.ts';
 import { HEAP_LIMIT_BYTES } from '../../core/platform/heap.ts';
 import { estimateSize } from '../../core/replica/raft/index.ts';

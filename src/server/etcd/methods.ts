@@ -1,8 +1,8 @@
 import type { DescMessage, DescMethod, MessageInitShape as Init, MessageShape } from '@bufbuild/protobuf';
 import { status } from '@grpc/grpc-js';
-import { lengthOf } from '../../../machines/json.ts';
 import { membersOf } from '../../../machines/raft/membership.ts';
 import { TTL_MS } from '../../../machines/server/lease.machine.ts';
+import { lengthOf } from '../../../machines/util/json.ts';
 import { randomLeaseId } from '../../core/platform/entropy.ts';
 import type { Sliced } from '../../core/util/sliced.ts';
 import { bytesToText } from '../../core/wire/key-bytes.ts';

@@ -1,6 +1,5 @@
 import { isUtf8 } from 'node:buffer';
 import { status } from '@grpc/grpc-js';
-import { parseJson } from '../../../machines/parse-json.ts';
 import {
   type Bytes,
   isInRange,
@@ -8,6 +7,7 @@ import {
   type KeyRange,
   rangeOfKey,
 } from '../../../machines/register/values.ts';
+import { parseJson } from '../../../machines/util/parse-json.ts';
 import { findJsonFault, nestsTooDeep } from '../../core/wire/values.ts';
 import { KEY_LIMIT_BYTES } from '../http/headers.ts';
 import {

@@ -1,7 +1,7 @@
 import { once } from 'node:events';
 import { writeSync } from 'node:fs';
 import inspector from 'node:inspector';
-import { fromJson } from '../../../machines/parse-json.ts';
+import { fromJson } from '../../../machines/util/parse-json.ts';
 import { afterThisTurn, monotonicMs, NamedTimers, wallMs } from '../../core/platform/clock.ts';
 import { tuneHeap } from '../../core/platform/heap.ts';
 import { holdWallClock } from '../../core/platform/step-time.ts';

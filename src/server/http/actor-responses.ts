@@ -1,7 +1,13 @@
 import type { AnyStateMachine, EventObject } from 'xstate';
-import type { Json } from '../../../machines/json.ts';
-import { type JsonText, jsonList, jsonObject, toJson, withoutTypes } from '../../../machines/json-text.ts';
-import { fromJson, parseJson } from '../../../machines/parse-json.ts';
+import type { Json } from '../../../machines/util/json.ts';
+import {
+  type JsonText,
+  jsonList,
+  jsonObject,
+  toJson,
+  withoutTypes,
+} from '../../../machines/util/json-text.ts';
+import { fromJson, parseJson } from '../../../machines/util/parse-json.ts';
 import { plainText, revive, richText } from '../../client/wire/rich-json.ts';
 import { isFields } from '../../core/wire/values.ts';
 import { CLUSTER_META, listEventTypes } from '../actors/model/actor-types.ts';

@@ -8,8 +8,8 @@ import type {
   StateValue,
 } from 'xstate';
 import { ERROR } from '../../../machines/error-codes.ts';
-import { fromJson } from '../../../machines/parse-json.ts';
 import type { Repair } from '../../../machines/server/actor-requests.ts';
+import { fromJson } from '../../../machines/util/parse-json.ts';
 import type { MachineOf, Machines } from '../../client/wire/machine-types.ts';
 import { revive, richText } from '../../client/wire/rich-json.ts';
 import { isFields } from '../../core/wire/values.ts';

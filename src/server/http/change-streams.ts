@@ -13,7 +13,7 @@ import {
   takeUntil,
   tap,
 } from 'rxjs';
-import type { JsonText } from '../../../machines/json-text.ts';
+import type { JsonText } from '../../../machines/util/json-text.ts';
 import { unlessCorrupt } from '../../core/replica/raft/index.ts';
 import { type Timers, timerOf } from '../../core/runtime/ports.ts';
 import type { ChangeSink } from '../actors/actor-service.ts';

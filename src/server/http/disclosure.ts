@@ -1,7 +1,7 @@
 import type { IncomingHttpHeaders } from 'node:http';
-import { type JsonText, toJson, withoutTypes } from '../../../machines/json-text.ts';
 import type { JsonEvent } from '../../../machines/operations.ts';
-import { fromJson } from '../../../machines/parse-json.ts';
+import { type JsonText, toJson, withoutTypes } from '../../../machines/util/json-text.ts';
+import { fromJson } from '../../../machines/util/parse-json.ts';
 import type { ActorService, FoundActor, PreparedStream } from '../actors/actor-service.ts';
 import type { ActorType } from '../actors/model/actor-types.ts';
 import { nameOf, responseText, viewText } from '../actors/model/record.ts';

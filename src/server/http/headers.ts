@@ -1,7 +1,7 @@
 import type { IncomingMessage } from 'node:http';
 import type { FastifyRequest } from 'fastify';
-import { excerpt } from '../../../machines/json.ts';
 import type { Bytes } from '../../../machines/register/values.ts';
+import { excerpt } from '../../../machines/util/json.ts';
 import { parseEtag } from '../../client/wire/etags.ts';
 import { escapeKey } from '../../client/wire/idempotency.ts';
 import { isLeaseId } from '../../core/wire/key-shapes.ts';

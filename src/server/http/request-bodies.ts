@@ -1,5 +1,5 @@
 import * as v from 'valibot';
-import type { Json } from '../../../machines/json.ts';
+import type { Json } from '../../../machines/util/json.ts';
 import { isTextOfBytes, textToBytes } from '../../core/wire/key-bytes.ts';
 import { isLeaseId } from '../../core/wire/key-shapes.ts';
 import { MAX_STEPS, OPERATORS } from '../wire/transactions.ts';

@@ -1,7 +1,13 @@
 import type { FastifyReply, FastifyRequest } from 'fastify';
 import { Subject } from 'rxjs';
 import { ERROR } from '../../../machines/error-codes.ts';
-import { type JsonFields, type JsonText, jsonList, jsonObject, toJson } from '../../../machines/json-text.ts';
+import {
+  type JsonFields,
+  type JsonText,
+  jsonList,
+  jsonObject,
+  toJson,
+} from '../../../machines/util/json-text.ts';
 import type { StoreResponse } from '../actors/actor-service.ts';
 import { type HttpError, malformed, operationFailed, preconditionFailed } from '../util/http-error.ts';
 import type { IdempotencyKey } from '../wire/operations.ts';

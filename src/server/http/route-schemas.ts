@@ -1,7 +1,6 @@
 import { toJsonSchema } from '@valibot/to-json-schema';
 import type { GenericSchema } from 'valibot';
 import type { Mode } from '../../../machines/conflict-store/operations.ts';
-import { fromJson } from '../../../machines/parse-json.ts';
 import {
   REPAIR_NAMES,
   REPAIRS,
@@ -9,6 +8,7 @@ import {
   type Repair,
   STATUSES,
 } from '../../../machines/server/actor-requests.ts';
+import { fromJson } from '../../../machines/util/parse-json.ts';
 import { FILTER_NAMES, FILTERS, type FilterName } from '../../client/wire/actor-lists.ts';
 import { IMPORT_SCHEMA } from '../actors/step/import.ts';
 import { MEMBERS_CHANGE, TRANSACTION } from './request-bodies.ts';

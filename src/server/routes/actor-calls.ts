@@ -1,8 +1,8 @@
 import type { AnyEventObject } from 'xstate';
 import { ERROR } from '../../../machines/error-codes.ts';
-import { jsonObject, toJson, withoutTypes } from '../../../machines/json-text.ts';
-import { fromJson } from '../../../machines/parse-json.ts';
 import { type ActorRequest, STATUSES } from '../../../machines/server/actor-requests.ts';
+import { jsonObject, toJson, withoutTypes } from '../../../machines/util/json-text.ts';
+import { fromJson } from '../../../machines/util/parse-json.ts';
 import type { SentExplanation } from '../../client/snapshots.ts';
 import type { Ticket } from '../../client/window.ts';
 import { monotonicMs } from '../../core/platform/clock.ts';

@@ -1,8 +1,8 @@
 import type { FastifyReply, FastifyRequest } from 'fastify';
 import { ERROR } from '../../../machines/error-codes.ts';
-import type { JsonText } from '../../../machines/json-text.ts';
-import { toJson } from '../../../machines/json-text.ts';
 import { REPAIR_NAMES, REQUESTS, type Repair } from '../../../machines/server/actor-requests.ts';
+import type { JsonText } from '../../../machines/util/json-text.ts';
+import { toJson } from '../../../machines/util/json-text.ts';
 import { FILTER_NAMES } from '../../client/wire/actor-lists.ts';
 import { RICH_JSON } from '../../client/wire/rich-json.ts';
 import { wallMs } from '../../core/platform/clock.ts';

@@ -1,8 +1,8 @@
 import type { FastifyReply, FastifyRequest } from 'fastify';
 import { ERROR } from '../../../machines/error-codes.ts';
-import type { Json } from '../../../machines/json.ts';
-import { type JsonText, jsonObject, toJson } from '../../../machines/json-text.ts';
-import { fromJson } from '../../../machines/parse-json.ts';
+import type { Json } from '../../../machines/util/json.ts';
+import { type JsonText, jsonObject, toJson } from '../../../machines/util/json-text.ts';
+import { fromJson } from '../../../machines/util/parse-json.ts';
 import type { ProgressMark } from '../../client/wire/progress.ts';
 import { DELTA_JSON, deriveBase } from '../../client/wire/snapshot-deltas.ts';
 import { NamedTimers, yieldToEventLoop } from '../../core/platform/clock.ts';

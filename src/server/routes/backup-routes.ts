@@ -1,7 +1,7 @@
 import { pipeline } from 'node:stream/promises';
 import type { FastifyRequest } from 'fastify';
-import type { Json } from '../../../machines/json.ts';
-import { parseJson } from '../../../machines/parse-json.ts';
+import type { Json } from '../../../machines/util/json.ts';
+import { parseJson } from '../../../machines/util/parse-json.ts';
 import { pause, wallMs, yieldToEventLoop } from '../../core/platform/clock.ts';
 import { chooseUnusedIndex } from '../../core/replica/raft/index.ts';
 import { isCount, isFields, nestsTooDeep } from '../../core/wire/values.ts';

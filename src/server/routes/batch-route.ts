@@ -1,8 +1,8 @@
 import type { OutgoingHttpHeaders } from 'node:http';
 import type { FastifyReply, FastifyRequest } from 'fastify';
 import { ERROR } from '../../../machines/error-codes.ts';
-import { type JsonText, jsonList, jsonObject, toJson } from '../../../machines/json-text.ts';
-import { parseJson } from '../../../machines/parse-json.ts';
+import { type JsonText, jsonList, jsonObject, toJson } from '../../../machines/util/json-text.ts';
+import { parseJson } from '../../../machines/util/parse-json.ts';
 import { RICH_JSON } from '../../client/wire/rich-json.ts';
 import { NamedTimers, pause, yieldToEventLoop } from '../../core/platform/clock.ts';
 import { isFields, nestsTooDeep } from '../../core/wire/values.ts';

@@ -1,6 +1,5 @@
 import type { FastifyReply, FastifyRequest } from 'fastify';
 import { ERROR } from '../../../machines/error-codes.ts';
-import { type JsonText, toJson } from '../../../machines/json-text.ts';
 import type { WriteOperation } from '../../../machines/operations.ts';
 import {
   type Bytes,
@@ -9,6 +8,7 @@ import {
   rangeOfPrefix,
   viewOf,
 } from '../../../machines/register/values.ts';
+import { type JsonText, toJson } from '../../../machines/util/json-text.ts';
 import { WRITTEN } from '../../client/wire/etags.ts';
 import { valueSizeOf } from '../../core/replica/raft/registers/index.ts';
 import { costOf } from '../../core/util/sliced.ts';

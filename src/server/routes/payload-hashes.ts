@@ -1,5 +1,5 @@
-import { canonical, type Json } from '../../../machines/json.ts';
-import { fromJson } from '../../../machines/parse-json.ts';
+import { canonical, type Json } from '../../../machines/util/json.ts';
+import { fromJson } from '../../../machines/util/parse-json.ts';
 import type { TemporalData, TemporalValue } from '../../client/wire/temporal.ts';
 import { hash } from '../../core/util/hash.ts';
 import { NATIVE, nameTemporal, TEMPORAL_NAMES, unescapeUrls } from '../actors/model/spelling.ts';

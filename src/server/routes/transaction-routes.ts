@@ -1,8 +1,6 @@
 import { createHash } from 'node:crypto';
 import type { FastifyReply, FastifyRequest } from 'fastify';
 import * as v from 'valibot';
-import type { Json } from '../../../machines/json.ts';
-import { fromJson } from '../../../machines/parse-json.ts';
 import {
   isSingleKey,
   type KeyRange,
@@ -11,6 +9,8 @@ import {
   rangeOfPrefix,
   viewOf,
 } from '../../../machines/register/values.ts';
+import type { Json } from '../../../machines/util/json.ts';
+import { fromJson } from '../../../machines/util/parse-json.ts';
 import type { KeyEntry } from '../../core/replica/raft/registers/index.ts';
 import type { Sliced } from '../../core/util/sliced.ts';
 import { bytesToText } from '../../core/wire/key-bytes.ts';

@@ -1,5 +1,5 @@
-import type { Json } from '../../../machines/json.ts';
 import type { NodeMessage } from '../../../machines/maelstrom/events.ts';
+import type { Json } from '../../../machines/util/json.ts';
 import type { Line } from '../../core/platform/lines.ts';
 import type { NodeStreams } from '../../core/replica/replica.ts';
 import { emit } from '../../core/runtime/chart-actor.ts';

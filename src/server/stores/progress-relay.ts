@@ -1,6 +1,6 @@
 import * as v from 'valibot';
-import { toJson } from '../../../machines/json-text.ts';
-import { parseJson } from '../../../machines/parse-json.ts';
+import { toJson } from '../../../machines/util/json-text.ts';
+import { parseJson } from '../../../machines/util/parse-json.ts';
 import { monotonicMs, wallMs } from '../../core/platform/clock.ts';
 import type { Line } from '../../core/platform/lines.ts';
 import { MAX_RECENT_PROGRESS, sizeOfProgress } from '../actors/actor-service.ts';

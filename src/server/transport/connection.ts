@@ -1,5 +1,5 @@
 import type { Socket } from 'node:net';
-import { parseJson } from '../../../machines/parse-json.ts';
+import { parseJson } from '../../../machines/util/parse-json.ts';
 import { createLineWriter, type LineWriter } from '../../core/platform/line-writer.ts';
 import type { Line } from '../../core/platform/lines.ts';
 import { LINE_LIMIT_BYTES } from '../../core/wire/receiver.ts';

@@ -1,8 +1,8 @@
 import * as v from 'valibot';
-import type { Json } from '../../../machines/json.ts';
-import { withoutTypes } from '../../../machines/json-text.ts';
 import type { Opaque } from '../../../machines/operations.ts';
-import { fromJson } from '../../../machines/parse-json.ts';
+import type { Json } from '../../../machines/util/json.ts';
+import { withoutTypes } from '../../../machines/util/json-text.ts';
+import { fromJson } from '../../../machines/util/parse-json.ts';
 import { INDEX, NAME } from '../../core/wire/field-schemas.ts';
 import { ADMIN_OPERATIONS, type Protocol } from '../../core/wire/messages.ts';
 import type { ActorView, ClientOperation, ClientOutcome } from './operations.ts';

@@ -1,4 +1,4 @@
-import { bisect } from '../../../machines/bisect.ts';
+import { bisect } from '../../../machines/util/bisect.ts';
 import { crc32 } from '../../core/util/hash.ts';
 import { isCount } from '../../core/wire/values.ts';
 import type { ActorRow, DeltaPiece, RowDelta, TextDelta } from './actor-changes.ts';

@@ -1,6 +1,6 @@
 import { ERROR } from '../../../machines/error-codes.ts';
-import { canonical, type Json, lengthOf } from '../../../machines/json.ts';
-import { OMITTED } from '../../../machines/json-text.ts';
+import { canonical, type Json, lengthOf } from '../../../machines/util/json.ts';
+import { OMITTED } from '../../../machines/util/json-text.ts';
 import { escapeKey, MAX_RESULTS } from '../../client/wire/idempotency.ts';
 import { hash } from '../../core/util/hash.ts';
 import type { OutboxMessage } from './actor-changes.ts';

@@ -1,6 +1,4 @@
 import type { StoreOperation, StoreOutcome } from '../../../machines/conflict-store/operations.ts';
-import type { Json } from '../../../machines/json.ts';
-import type { JsonText } from '../../../machines/json-text.ts';
 import type {
   CasOperation,
   DeleteOperation,
@@ -16,6 +14,8 @@ import {
   isRequestType,
 } from '../../../machines/server/actor-requests.ts';
 import type { RywOutcome, RywReadOperation } from '../../../machines/session/operations.ts';
+import type { Json } from '../../../machines/util/json.ts';
+import type { JsonText } from '../../../machines/util/json-text.ts';
 import type { KeyTransaction, RefusalReason } from './transactions.ts';
 
 /** The operations of `actorum serve`, and their outcomes. Raft carries them without knowing them. */

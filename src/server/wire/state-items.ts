@@ -1,5 +1,5 @@
 import * as v from 'valibot';
-import { parseJson } from '../../../machines/parse-json.ts';
+import { parseJson } from '../../../machines/util/parse-json.ts';
 import { isKeyItem, isLeaseId, isWritable } from '../../core/wire/key-shapes.ts';
 import {
   type ItemValidator,

@@ -1,4 +1,4 @@
-import { toJson } from '../../../machines/json-text.ts';
+import { toJson } from '../../../machines/util/json-text.ts';
 import { hash } from '../../core/util/hash.ts';
 import type { ActorRow, ActorSummary, StoredStep } from './actor-changes.ts';
 

@@ -1,7 +1,7 @@
 import { readFileSync } from 'node:fs';
 import { basename, extname } from 'node:path';
 import { type AnyStateMachine, createMachine } from 'xstate';
-import { fromJson } from '../../../machines/parse-json.ts';
+import { fromJson } from '../../../machines/util/parse-json.ts';
 import { type Exported, isNamed } from '../../core/runtime/introspection/machines.ts';
 import { modelOf } from '../../core/runtime/introspection/model.ts';
 import { messageOf } from '../../core/util/format.ts';

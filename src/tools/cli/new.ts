@@ -1,6 +1,6 @@
 import { existsSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import { basename, dirname, isAbsolute, join, relative, resolve, sep } from 'node:path';
-import { fromJson } from '../../../machines/parse-json.ts';
+import { fromJson } from '../../../machines/util/parse-json.ts';
 import { makeDirectory } from '../../core/platform/make-directory.ts';
 import { packageRoot, packageVersion } from '../../core/platform/package.ts';
 import { shellQuote } from '../../core/util/shell.ts';

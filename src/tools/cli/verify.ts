@@ -1,7 +1,7 @@
 import { closeSync, fstatSync, openSync, readSync, statSync } from 'node:fs';
 import { basename } from 'node:path';
-import type { Json } from '../../../machines/json.ts';
-import { parseJson } from '../../../machines/parse-json.ts';
+import type { Json } from '../../../machines/util/json.ts';
+import { parseJson } from '../../../machines/util/parse-json.ts';
 import { monotonicMs } from '../../core/platform/clock.ts';
 import { exceedsHeapShare, readOldSpaceLimit } from '../../core/platform/memory.ts';
 import { counted, formatNumber } from '../../core/util/format.ts';

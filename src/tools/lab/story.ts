@@ -1,6 +1,6 @@
-import { invariant } from '../../../machines/assert.ts';
 import type { VersionVector } from '../../../machines/clocks/version-vector.ts';
-import type { Json } from '../../../machines/json.ts';
+import { invariant } from '../../../machines/util/assert.ts';
+import type { Json } from '../../../machines/util/json.ts';
 import { DueQueue } from '../../core/util/due-queue.ts';
 import { type Anomalies, findAnomalies, type TrueWrite, type TrueWrites } from './causality.ts';
 import { EPOCH_MS, type Script, type ScriptStep } from './script.ts';

@@ -1,4 +1,4 @@
-import { fromJson, parseJson } from '../../../machines/parse-json.ts';
+import { fromJson, parseJson } from '../../../machines/util/parse-json.ts';
 import { truncated } from '../../core/util/format.ts';
 import { isFields } from '../../core/wire/values.ts';
 

@@ -10,7 +10,7 @@ import {
   writeFileSync,
 } from 'node:fs';
 import { join } from 'node:path';
-import { fromJson } from '../../../machines/parse-json.ts';
+import { fromJson } from '../../../machines/util/parse-json.ts';
 import { makeDirectory } from '../../core/platform/make-directory.ts';
 import { counted, shortened } from '../../core/util/format.ts';
 import { writing } from '../../core/util/usage.ts';

@@ -1,5 +1,5 @@
 import { closeSync, openSync, readSync, rmSync, writeFileSync } from 'node:fs';
-import { fromJson } from '../../../machines/parse-json.ts';
+import { fromJson } from '../../../machines/util/parse-json.ts';
 
 /** Some consecutive items: in memory, or as this many bytes of the file. */
 type Chunk<Item> = { items: Item[]; size: number } | { readonly bytes: number };

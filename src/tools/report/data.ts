@@ -1,5 +1,5 @@
 import { group, sum } from 'd3-array';
-import { fromJson } from '../../../machines/parse-json.ts';
+import { fromJson } from '../../../machines/util/parse-json.ts';
 import { formatNumber, shortened } from '../../core/util/format.ts';
 import type { FaultBand } from '../faults/fault.ts';
 import { ALL_FAULTS } from '../faults/index.ts';

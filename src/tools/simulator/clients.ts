@@ -1,4 +1,4 @@
-import type { Json } from '../../../machines/json.ts';
+import type { Json } from '../../../machines/util/json.ts';
 import type { ChartClient } from '../../core/maelstrom/protocol/chart-client.ts';
 import type { Prng } from '../../core/util/prng.ts';
 import { hasDefiniteResult } from '../histories/history.ts';

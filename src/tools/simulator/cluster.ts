@@ -1,6 +1,6 @@
-import { invariant } from '../../../machines/assert.ts';
 import { membershipOf } from '../../../machines/raft/membership.ts';
 import type { Membership } from '../../../machines/raft/types.ts';
+import { invariant } from '../../../machines/util/assert.ts';
 import { membersByRole } from '../../core/maelstrom/protocol/roles.ts';
 import type { StoreOptions } from '../../core/replica/replica.ts';
 import { SERVICE_NAMES } from '../../core/trace/format.ts';

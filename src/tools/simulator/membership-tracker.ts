@@ -1,6 +1,6 @@
-import { canonical } from '../../../machines/json.ts';
 import { isQuorum } from '../../../machines/raft/membership.ts';
 import type { Membership, MembershipAt } from '../../../machines/raft/types.ts';
+import { canonical } from '../../../machines/util/json.ts';
 
 /**
  * After this time, in milliseconds, a request to change the membership has no effect any more: nodes and clients give

@@ -1,4 +1,4 @@
-import { fromJson } from '../../../machines/parse-json.ts';
+import { fromJson } from '../../../machines/util/parse-json.ts';
 import type { Tracer } from '../../core/trace/tracer.ts';
 import type { Prng } from '../../core/util/prng.ts';
 import type { Channels, Delivery } from '../faults/assumptions.ts';

@@ -1,5 +1,5 @@
 import type { JsonEvent } from '../../../machines/operations.ts';
-import { fromJson } from '../../../machines/parse-json.ts';
+import { fromJson } from '../../../machines/util/parse-json.ts';
 import { ChartClient } from '../../core/maelstrom/protocol/chart-client.ts';
 import type { ProtocolDefinition, ScriptedRequest } from '../../core/maelstrom/protocol/definition.ts';
 import {

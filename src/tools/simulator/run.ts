@@ -1,4 +1,4 @@
-import { InvariantViolation } from '../../../machines/assert.ts';
+import { InvariantViolation } from '../../../machines/util/assert.ts';
 import { hasLog } from '../../../machines/workloads.ts';
 import type { ActorStep } from '../../core/runtime/chart-actor.ts';
 import type { TraceSink } from '../../core/trace/format.ts';

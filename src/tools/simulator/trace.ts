@@ -1,4 +1,4 @@
-import type { Json } from '../../../machines/json.ts';
+import type { Json } from '../../../machines/util/json.ts';
 import { messageOf } from '../../core/util/format.ts';
 import { encode } from '../../core/wire/codec.ts';
 import { Digest, type DigestWords } from '../search/digest.ts';

@@ -1,4 +1,4 @@
-import { bisect } from '../../../machines/bisect.ts';
+import { bisect } from '../../../machines/util/bisect.ts';
 
 /** A message of a run. Times are milliseconds since the run began. */
 export type LoggedMessage = {

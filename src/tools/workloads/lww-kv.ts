@@ -1,6 +1,6 @@
 import type { Mode } from '../../../machines/conflict-store/operations.ts';
 import { ERROR } from '../../../machines/error-codes.ts';
-import type { Json } from '../../../machines/json.ts';
+import type { Json } from '../../../machines/util/json.ts';
 import type { ClientCall } from '../../core/maelstrom/protocol/definition.ts';
 import { formatNumber, formatShare } from '../../core/util/format.ts';
 import type { Prng } from '../../core/util/prng.ts';

@@ -1,7 +1,7 @@
 import type { AnyEventObject, AnyStateMachine } from 'xstate';
 import { ERROR } from '../../../machines/error-codes.ts';
 import type { JsonEvent } from '../../../machines/operations.ts';
-import { fromJson } from '../../../machines/parse-json.ts';
+import { fromJson } from '../../../machines/util/parse-json.ts';
 import {
   hasTransitionFor,
   type OperationContext,

@@ -1,7 +1,7 @@
 import type { AnyEventObject } from 'xstate';
 import { ERROR } from '../../../machines/error-codes.ts';
 import type { JsonEvent } from '../../../machines/operations.ts';
-import { fromJson } from '../../../machines/parse-json.ts';
+import { fromJson } from '../../../machines/util/parse-json.ts';
 import type { ScriptedRequest } from '../../core/maelstrom/protocol/definition.ts';
 import { deepFreeze, toJsonText } from '../../core/maelstrom/protocol/values.ts';
 import { messageOf } from '../../core/util/format.ts';

@@ -1,7 +1,7 @@
 import { concatMap, count, filter, lastValueFrom, map, toArray } from 'rxjs';
 import { beforeEach, describe, expect, it } from 'vitest';
-import type { Json } from '../../../machines/json.ts';
 import type { WriteOperation } from '../../../machines/operations.ts';
+import type { Json } from '../../../machines/util/json.ts';
 import type { Workload } from '../../../machines/workloads.ts';
 import { Node } from '../../../src/core/maelstrom/node.ts';
 import type { NodeOptions } from '../../../src/core/replica/replica.ts';

@@ -1,7 +1,7 @@
 import * as fc from 'fast-check';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
-import type { Json } from '../../../machines/json.ts';
 import type { Checkpoint, StateItem } from '../../../machines/raft/types.ts';
+import type { Json } from '../../../machines/util/json.ts';
 import { StateItems, walkItems } from '../../../src/core/replica/raft/state-items.ts';
 import type { SnapshotReader } from '../../../src/core/runtime/ports.ts';
 import type { DurableDisk } from '../../../src/core/storage/durable-disk.ts';

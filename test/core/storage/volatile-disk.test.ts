@@ -1,8 +1,8 @@
 import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import type { Json } from '../../../machines/json.ts';
 import { membershipOf } from '../../../machines/raft/membership.ts';
 import type { StateItem } from '../../../machines/raft/types.ts';
+import type { Json } from '../../../machines/util/json.ts';
 import type { SnapshotReader } from '../../../src/core/runtime/ports.ts';
 import { VolatileDisk } from '../../../src/core/storage/volatile-disk.ts';
 import { toChanges } from '../../support/disk-model.ts';

@@ -1,8 +1,8 @@
 import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import type { Json } from '../../../machines/json.ts';
 import type { WriteOperation } from '../../../machines/operations.ts';
 import type { PeerMessage } from '../../../machines/raft/events.ts';
+import type { Json } from '../../../machines/util/json.ts';
 import {
   type Decoded,
   decode,

@@ -7,7 +7,7 @@ import {
   gossipMachine,
 } from '../../../machines/gossip/gossip.machine.ts';
 import type { Findings } from '../../../machines/gossip/messages.ts';
-import { fraction, nextRandom } from '../../../machines/random.ts';
+import { fraction, nextRandom } from '../../../machines/util/random.ts';
 import type { Model, Reference } from '../../../src/tools/paths/index.ts';
 import { chartTests } from './subject.ts';
 

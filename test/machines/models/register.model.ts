@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { isDeepStrictEqual } from 'node:util';
-import type { Json } from '../../../machines/json.ts';
 import type { RegisterEffect, RegisterEvent } from '../../../machines/register/linear.machine.ts';
 import { linearRegisterMachine } from '../../../machines/register/linear.machine.ts';
+import type { Json } from '../../../machines/util/json.ts';
 import type { Model, Reference } from '../../../src/tools/paths/index.ts';
 import { chartTests } from './subject.ts';
 

@@ -1,8 +1,8 @@
 import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import type { Json } from '../../../machines/json.ts';
 import { lwwRegisterMachine } from '../../../machines/register/lww.machine.ts';
 import { compareEntries, type LwwEntry } from '../../../machines/register/lww-entry.ts';
+import type { Json } from '../../../machines/util/json.ts';
 import { createStepper } from '../../../src/core/runtime/step.ts';
 
 const written = (ts: number, value: Json): LwwEntry => ({ ts, deleted: false, value });

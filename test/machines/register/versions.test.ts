@@ -1,6 +1,5 @@
 import { describe, expect, it } from 'vitest';
 import type { VersionVector } from '../../../machines/clocks/version-vector.ts';
-import type { Json } from '../../../machines/json.ts';
 import { MAX_COUNT, type Owner } from '../../../machines/register/owner.ts';
 import {
   merge,
@@ -10,6 +9,7 @@ import {
   type Versions,
   write,
 } from '../../../machines/register/versions.ts';
+import type { Json } from '../../../machines/util/json.ts';
 import {
   act,
   alive,

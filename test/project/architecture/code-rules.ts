@@ -94,7 +94,7 @@ export const CODE_RULES: readonly CodeRule[] = [
     rule: 'Randomness only in src/core/platform',
     holdsIn: inSource,
     forbidden: RANDOMNESS,
-    instead: 'draw from a seeded generator (machines/random.ts), so that a seed replays the run',
+    instead: 'draw from a seeded generator (machines/util/random.ts), so that a seed replays the run',
     except: {
       'src/core/platform/': 'it uses the operating system',
       'src/client/platform.ts': 'clients in other programs need different names',
@@ -124,9 +124,9 @@ export const CODE_RULES: readonly CodeRule[] = [
     holdsIn: everywhere,
     forbidden: /\bJSON\s*\.\s*parse\b/g,
     instead:
-      'call `fromJson` of machines/parse-json.ts, because some versions of Node confuse escaped field names',
+      'call `fromJson` of machines/util/parse-json.ts, because some versions of Node confuse escaped field names',
     except: {
-      'machines/parse-json.ts': 'it is the parser',
+      'machines/util/parse-json.ts': 'it is the parser',
       'src/server/http/openapi.ts': 'it copies schemas with a reviver',
       'src/tools/histories/': 'the checkers share no code with what they check',
     },

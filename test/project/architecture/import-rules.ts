@@ -249,7 +249,7 @@ export const IMPORT_RULES: readonly IForbiddenRuleType[] = [
     to: {
       pathNot: [
         ...CLIENT,
-        '^machines/(json|json-text|parse-json|server/actor-requests|session/(session\\.machine|token))\\.ts$',
+        '^machines/(util/(json|json-text|parse-json)|server/actor-requests|session/(session\\.machine|token))\\.ts$',
         '^src/core/util/(class-name|state-paths|transient-map)\\.ts$',
         packages('rxjs', 'valibot', 'xstate'),
       ],

@@ -110,7 +110,7 @@ describe('actorum check of durable actors', () => {
 
   it.each<[string[], RegExp]>([
     [[join(ROOT, 'examples/order/order.ts'), '--nodes', '3'], /--nodes applies only to protocols/],
-    [[join(ROOT, 'machines/json.ts')], /exports no machine/],
+    [[join(ROOT, 'machines/util/json.ts')], /exports no machine/],
   ])('explains what is wrong with %j', async (args, message) => {
     const error = await run(...args).catch((reason: unknown) => reason);
     expect(error).toMatchObject({

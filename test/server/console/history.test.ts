@@ -1,7 +1,7 @@
 import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { assign, createMachine } from 'xstate';
-import type { Json } from '../../../machines/json.ts';
+import type { Json } from '../../../machines/util/json.ts';
 import { RICH_JSON } from '../../../src/client/wire/rich-json.ts';
 import type { Migrate } from '../../../src/server/actors/model/migration.ts';
 import { countsOf } from '../../../src/server/console/counts.ts';

@@ -1,5 +1,5 @@
 import { createMachine } from 'xstate';
-import { toJson } from '../../../machines/json-text.ts';
+import { toJson } from '../../../machines/util/json-text.ts';
 import { DigestTrie, hashItem } from '../../../src/core/replica/gossip/digest-trie.ts';
 import { hashState } from '../../../src/core/replica/raft/state-hash.ts';
 import { StateItems } from '../../../src/core/replica/raft/state-items.ts';

@@ -1,4 +1,4 @@
-import { parseJson } from '../../../machines/parse-json.ts';
+import { parseJson } from '../../../machines/util/parse-json.ts';
 import { isFields } from '../../../src/core/wire/values.ts';
 import type { ClientOperation } from '../../../src/server/wire/operations.ts';
 import { ReplicaCluster } from '../../support/replica-cluster.ts';

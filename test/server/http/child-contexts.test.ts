@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { type JsonText, jsonObject } from '../../../machines/json-text.ts';
+import { type JsonText, jsonObject } from '../../../machines/util/json-text.ts';
 import { buildRow, explainActor, viewText } from '../../../src/server/actors/model/record.ts';
 import { Codec } from '../../../src/server/actors/model/values.ts';
 import { formatSnapshot } from '../../../src/server/http/actor-responses.ts';

@@ -1,7 +1,7 @@
 /** The deletion of an actor removed its whole history and all its dead letters in one turn. */
 
 import { expect, it } from 'vitest';
-import { toJson } from '../../../machines/json-text.ts';
+import { toJson } from '../../../machines/util/json-text.ts';
 import { advance, runToEnd } from '../../../src/core/util/sliced.ts';
 import type { ActorChange, ActorRow } from '../../../src/server/wire/actor-changes.ts';
 import { encodeChange } from '../../../src/server/wire/actor-encoding.ts';

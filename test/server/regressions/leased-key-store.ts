@@ -1,5 +1,5 @@
-import type { Json } from '../../../machines/json.ts';
 import { rangeOfKey } from '../../../machines/register/values.ts';
+import type { Json } from '../../../machines/util/json.ts';
 import { StateItems } from '../../../src/core/replica/raft/state-items.ts';
 import { runToEnd } from '../../../src/core/util/sliced.ts';
 import { KeyStore } from '../../../src/server/stores/raft/keys/key-store.ts';

@@ -1,7 +1,7 @@
 // On Raft, one open stream made a node build the text of each step of every actor, and a long poll read each step of its own.
 import { NEVER, Subject } from 'rxjs';
 import { expect, it, onTestFinished, vi } from 'vitest';
-import type { JsonText } from '../../../machines/json-text.ts';
+import type { JsonText } from '../../../machines/util/json-text.ts';
 import { ChangeStreams } from '../../../src/server/http/change-streams.ts';
 import type { CommittedChange } from '../../../src/server/stores/raft/change-history.ts';
 

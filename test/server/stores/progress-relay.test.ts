@@ -1,5 +1,5 @@
 import { expect, it, onTestFinished, vi } from 'vitest';
-import { toJson } from '../../../machines/json-text.ts';
+import { toJson } from '../../../machines/util/json-text.ts';
 import type { Line } from '../../../src/core/platform/lines.ts';
 import { ProgressRelay } from '../../../src/server/stores/progress-relay.ts';
 

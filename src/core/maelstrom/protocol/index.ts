@@ -10,7 +10,7 @@
  * @module actorum/protocol
  */
 
-export type { Json } from '../../../../machines/json.ts';
+export type { Json } from '../../../../machines/util/json.ts';
 export {
   type Computed,
   complete,

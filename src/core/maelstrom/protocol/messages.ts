@@ -1,5 +1,5 @@
 import type { AnyEventObject, EventObject, MachineContext } from 'xstate';
-import type { Json } from '../../../../machines/json.ts';
+import type { Json } from '../../../../machines/util/json.ts';
 import type { RoleMembers } from './roles.ts';
 
 /**

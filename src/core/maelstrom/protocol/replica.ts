@@ -6,7 +6,7 @@ import type {
   RawReply,
 } from '../../../../machines/maelstrom/events.ts';
 import type { JsonEvent } from '../../../../machines/operations.ts';
-import { fromJson } from '../../../../machines/parse-json.ts';
+import { fromJson } from '../../../../machines/util/parse-json.ts';
 import type { Readings } from '../../platform/virtual-globals.ts';
 import type { NodeCore, NodeOptions, Replica } from '../../replica/replica.ts';
 import { emit } from '../../runtime/chart-actor.ts';

@@ -3,7 +3,7 @@ import { createRequire } from 'node:module';
 import { dirname, extname, relative, sep } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import type { Loader, TransformFailure, TransformOptions, TransformResult } from 'esbuild';
-import { fromJson } from '../../../../machines/parse-json.ts';
+import { fromJson } from '../../../../machines/util/parse-json.ts';
 import { decodeText } from '../../util/utf8.ts';
 import { packageVersion } from '../package.ts';
 import { keyOf, readCache, writeCache } from './cache.ts';

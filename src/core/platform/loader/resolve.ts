@@ -8,7 +8,7 @@ import {
   resolveExports,
   resolveImports,
 } from 'resolve-pkg-maps';
-import { fromJson } from '../../../../machines/parse-json.ts';
+import { fromJson } from '../../../../machines/util/parse-json.ts';
 import { asObject } from '../../util/containers.ts';
 import { isUsersFile, packageRoot } from '../package.ts';
 import { type CompilerOptions, expandAlias } from './tsconfig.ts';

@@ -1,7 +1,7 @@
 import { increment, join, type VectorEntry, vectorOf } from '../../../../machines/clocks/version-vector.ts';
 import type { Metadata, SigningKeys } from '../../../../machines/gossip/messages.ts';
-import { canonical, sameJson } from '../../../../machines/json.ts';
 import { type Lineage, NO_LINEAGE } from '../../../../machines/register/lineage.ts';
+import { canonical, sameJson } from '../../../../machines/util/json.ts';
 import { formatLanes, hashItem } from './digest-trie.ts';
 
 /** Creates the initial cluster metadata of a new node: the configured members, and no cluster id yet. */

@@ -1,9 +1,7 @@
 import type { Subject } from 'rxjs';
 import type { EventFromLogic, SnapshotFrom } from 'xstate';
-import { invariant } from '../../../../machines/assert.ts';
 import type { VectorEntry, VersionVector } from '../../../../machines/clocks/version-vector.ts';
 import type { Item } from '../../../../machines/conflict-store/items.ts';
-import type { Json } from '../../../../machines/json.ts';
 import {
   type LwwEffect,
   type LwwOutcome,
@@ -16,6 +14,8 @@ import {
   siblingsRegisterMachine,
 } from '../../../../machines/register/siblings.machine.ts';
 import { NO_VERSIONS, read, type Version, type Versions } from '../../../../machines/register/versions.ts';
+import { invariant } from '../../../../machines/util/assert.ts';
+import type { Json } from '../../../../machines/util/json.ts';
 import { type ActorStep, emit, listen, VirtualActors } from '../../runtime/chart-actor.ts';
 import { createStepper } from '../../runtime/step.ts';
 import type { Gossip } from './gossip.ts';

@@ -9,12 +9,12 @@ import type {
 } from '../../../../machines/conflict-store/operations.ts';
 import { ERROR } from '../../../../machines/error-codes.ts';
 import { isGossip, itemId, type Metadata } from '../../../../machines/gossip/messages.ts';
-import { canonical, type Json } from '../../../../machines/json.ts';
 import type { ClientRequest, ClientResponse, NodeMessage } from '../../../../machines/maelstrom/events.ts';
 import type { NodeOutcome } from '../../../../machines/operations.ts';
 import { includes } from '../../../../machines/register/lineage.ts';
 import type { LwwEntry } from '../../../../machines/register/lww-entry.ts';
 import { contextOf, eventOf, read, type Versions } from '../../../../machines/register/versions.ts';
+import { canonical, type Json } from '../../../../machines/util/json.ts';
 import { emit } from '../../runtime/chart-actor.ts';
 import { PersistFirst } from '../../runtime/persist-first.ts';
 import type { DiskFailure, Ports } from '../../runtime/ports.ts';

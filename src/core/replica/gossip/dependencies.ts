@@ -1,7 +1,7 @@
 import type { VersionVector } from '../../../../machines/clocks/version-vector.ts';
 import type { Item } from '../../../../machines/conflict-store/items.ts';
 import type { Metadata, Summary } from '../../../../machines/gossip/messages.ts';
-import type { Json } from '../../../../machines/json.ts';
+import type { Json } from '../../../../machines/util/json.ts';
 import type { Timers } from '../../runtime/ports.ts';
 import type { Growth } from '../replica.ts';
 

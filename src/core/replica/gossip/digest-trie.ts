@@ -1,4 +1,4 @@
-import { invariant } from '../../../../machines/assert.ts';
+import { invariant } from '../../../../machines/util/assert.ts';
 import { fmix32, hash } from '../../util/hash.ts';
 
 /**

@@ -1,9 +1,9 @@
 import type { Item, PackedEntry, PackedItem, PackedSlot } from '../../../../machines/conflict-store/items.ts';
 import { itemId } from '../../../../machines/gossip/messages.ts';
-import { canonical } from '../../../../machines/json.ts';
-import { fromJson } from '../../../../machines/parse-json.ts';
 import type { LwwEntry } from '../../../../machines/register/lww-entry.ts';
 import { NO_VERSIONS, read, type Slot, type Versions } from '../../../../machines/register/versions.ts';
+import { canonical } from '../../../../machines/util/json.ts';
+import { fromJson } from '../../../../machines/util/parse-json.ts';
 import { DigestTrie, formatLanes, hashItem, type Lanes } from './digest-trie.ts';
 
 /**

@@ -1,5 +1,5 @@
 import type { Content, GossipMessage, MessageOf, Metadata } from '../../../../machines/gossip/messages.ts';
-import { type Json, sameJson } from '../../../../machines/json.ts';
+import { type Json, sameJson } from '../../../../machines/util/json.ts';
 import { ClusterMetadata } from './cluster-metadata.ts';
 import type { GossipDependencies } from './dependencies.ts';
 import { chooseEpochAfter, PeerLink } from './link.ts';

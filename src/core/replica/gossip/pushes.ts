@@ -1,6 +1,6 @@
 import type { Item, PackedItem } from '../../../../machines/conflict-store/items.ts';
 import type { Content, EventRange, MessageOf } from '../../../../machines/gossip/messages.ts';
-import { sameJson } from '../../../../machines/json.ts';
+import { sameJson } from '../../../../machines/util/json.ts';
 import { itemBytes, MESSAGE_BYTES } from './anti-entropy.ts';
 import type { GossipDependencies } from './dependencies.ts';
 import { type Items, packItem, readItem } from './items.ts';

@@ -1,5 +1,5 @@
 import type { MessageOf } from '../../../../machines/gossip/messages.ts';
-import { sameJson } from '../../../../machines/json.ts';
+import { sameJson } from '../../../../machines/util/json.ts';
 import type { Membership } from './membership.ts';
 import type { Tombstones } from './tombstones.ts';
 

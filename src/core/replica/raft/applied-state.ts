@@ -1,9 +1,9 @@
-import { invariant } from '../../../../machines/assert.ts';
 import type { Entry, SnapshotRequest } from '../../../../machines/raft/events.ts';
 import { isEvicted } from '../../../../machines/raft/log.ts';
 import { REPEATED_BYTES } from '../../../../machines/raft/settings.ts';
 import type { Checkpoint } from '../../../../machines/raft/types.ts';
 import type { Result } from '../../../../machines/requests/events.ts';
+import { invariant } from '../../../../machines/util/assert.ts';
 import type { Disk, DiskFailure, SnapshotReader, StateChange } from '../../runtime/ports.ts';
 import { isSameCheckpoint } from '../../storage/contents.ts';
 import { isStorageError } from '../../storage/storage-error.ts';

@@ -1,11 +1,11 @@
 import { Subject } from 'rxjs';
-import { invariant } from '../../../../machines/assert.ts';
 import type { EventOf } from '../../../../machines/chart.ts';
 import type { ClientRequest, ClientResponse } from '../../../../machines/maelstrom/events.ts';
 import { isAdminOperation } from '../../../../machines/raft/admin.ts';
 import type { RaftContext } from '../../../../machines/raft/context.ts';
 import { membersReply } from '../../../../machines/raft/members-reply.ts';
 import type { Submission } from '../../../../machines/requests/events.ts';
+import { invariant } from '../../../../machines/util/assert.ts';
 import { createInbox, emit } from '../../runtime/chart-actor.ts';
 import type { ReadersEffect, ReadersEvent, ReadRequest } from './readers.ts';
 import type { ReplicatedState } from './replicated-state.ts';

@@ -1,5 +1,5 @@
-import type { Json } from '../../../../machines/json.ts';
 import type { Origin } from '../../../../machines/raft/events.ts';
+import type { Json } from '../../../../machines/util/json.ts';
 import { TransientMap } from '../../util/transient-map.ts';
 
 type OriginRecord = {

@@ -1,6 +1,6 @@
 import { ERROR } from '../../../../machines/error-codes.ts';
-import type { Json } from '../../../../machines/json.ts';
 import type { ErrorOutcome, Opaque, ReadOutcome } from '../../../../machines/operations.ts';
+import type { Json } from '../../../../machines/util/json.ts';
 
 /** The heap that an array or an object takes, and that each of its elements takes in it. */
 const BYTES = { container: 56, element: 8 } as const;

@@ -1,11 +1,11 @@
 import { Subject } from 'rxjs';
 import { ERROR } from '../../../../machines/error-codes.ts';
-import type { Json } from '../../../../machines/json.ts';
 import type { ClientRequest, ClientResponse } from '../../../../machines/maelstrom/events.ts';
 import type { ErrorOutcome, ReadOutcome } from '../../../../machines/operations.ts';
 import type { SettledRead, Submission } from '../../../../machines/requests/events.ts';
 import type { RywOutcome, RywReadOperation } from '../../../../machines/session/operations.ts';
 import { type RywReadEffect, rywReadMachine } from '../../../../machines/session/ryw-read.machine.ts';
+import type { Json } from '../../../../machines/util/json.ts';
 import { type ActorStep, ChartActor, createInbox, emit, listen } from '../../runtime/chart-actor.ts';
 import type { Timers } from '../../runtime/ports.ts';
 import { createStepper } from '../../runtime/step.ts';

@@ -1,5 +1,3 @@
-import { invariant } from '../../../../machines/assert.ts';
-import type { Json } from '../../../../machines/json.ts';
 import type { ReadOutcome } from '../../../../machines/operations.ts';
 import { isAdminOperation } from '../../../../machines/raft/admin.ts';
 import type { RaftContext } from '../../../../machines/raft/context.ts';
@@ -8,6 +6,8 @@ import { membersReply } from '../../../../machines/raft/members-reply.ts';
 import { isMembershipOperation, membershipOf } from '../../../../machines/raft/membership.ts';
 import type { Membership } from '../../../../machines/raft/types.ts';
 import type { Result } from '../../../../machines/requests/events.ts';
+import { invariant } from '../../../../machines/util/assert.ts';
+import type { Json } from '../../../../machines/util/json.ts';
 import type { SnapshotReader, StateChange } from '../../runtime/ports.ts';
 import { runToEnd, type Sliced } from '../../util/sliced.ts';
 import { AppliedLineage } from './applied-lineage.ts';

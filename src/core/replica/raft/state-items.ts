@@ -1,8 +1,8 @@
 import { LRUCache } from 'lru-cache';
-import { invariant } from '../../../../machines/assert.ts';
-import type { Json } from '../../../../machines/json.ts';
-import { fromJson } from '../../../../machines/parse-json.ts';
 import type { StateItem } from '../../../../machines/raft/types.ts';
+import { invariant } from '../../../../machines/util/assert.ts';
+import type { Json } from '../../../../machines/util/json.ts';
+import { fromJson } from '../../../../machines/util/parse-json.ts';
 import {
   type DiskFailure,
   type ListElement,

@@ -1,7 +1,7 @@
-import type { Json } from '../../../../machines/json.ts';
 import type { Opaque } from '../../../../machines/operations.ts';
 import type { QueuedRead } from '../../../../machines/raft/events.ts';
 import type { OperationKind } from '../../../../machines/requests/events.ts';
+import type { Json } from '../../../../machines/util/json.ts';
 import type { Sliced } from '../../util/sliced.ts';
 import type { ItemReader, StateItems } from './state-items.ts';
 

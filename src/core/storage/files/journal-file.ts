@@ -13,7 +13,7 @@ import {
 } from 'node:fs';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
-import { invariant } from '../../../../machines/assert.ts';
+import { invariant } from '../../../../machines/util/assert.ts';
 import { HEAP_LIMIT_BYTES } from '../../platform/heap.ts';
 import type { DiskFailure } from '../../runtime/ports.ts';
 import type { Engine } from '../engine.ts';

@@ -3,7 +3,7 @@ import { statfsSync } from 'node:fs';
 import { mkdir, open as openFile, rename, rm } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import type { RootDatabase, RootDatabaseOptions } from 'lmdb';
-import { invariant } from '../../../../machines/assert.ts';
+import { invariant } from '../../../../machines/util/assert.ts';
 import type { DiskFailure } from '../../runtime/ports.ts';
 import type { Engine, Key, Put } from '../engine.ts';
 import { PAGE_BYTES } from '../journal.ts';

@@ -1,4 +1,4 @@
-import { bisect } from '../../../../machines/bisect.ts';
+import { bisect } from '../../../../machines/util/bisect.ts';
 import type { Key } from '../engine.ts';
 import { createCorruptionError } from '../storage-error.ts';
 import { FRAGMENT_MARK } from './lmdb-fragments.ts';

@@ -1,7 +1,7 @@
 import { type ChildProcess, fork } from 'node:child_process';
 import type { Duplex, Readable } from 'node:stream';
-import { fromJson } from '../../../../machines/parse-json.ts';
 import type { ExecutorEnding } from '../../../../machines/server/executor.machine.ts';
+import { fromJson } from '../../../../machines/util/parse-json.ts';
 import { sleep, yieldToEventLoop } from '../../../core/platform/clock.ts';
 import { createLineSplitter } from '../../../core/platform/lines.ts';
 import { builtModuleFile } from '../../../core/platform/package.ts';

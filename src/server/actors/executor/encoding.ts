@@ -1,5 +1,5 @@
-import { invariant } from '../../../../machines/assert.ts';
-import type { JsonText } from '../../../../machines/json-text.ts';
+import { invariant } from '../../../../machines/util/assert.ts';
+import type { JsonText } from '../../../../machines/util/json-text.ts';
 import type { ActorRow, TextDelta } from '../../wire/actor-changes.ts';
 import {
   decodeListing,

@@ -1,5 +1,5 @@
 import { type AnyStateMachine, createMachine } from 'xstate';
-import { fromJson } from '../../../../machines/parse-json.ts';
+import { fromJson } from '../../../../machines/util/parse-json.ts';
 import { plainText } from '../../../client/wire/rich-json.ts';
 import { definitionOf } from '../../../core/runtime/introspection/model.ts';
 import { isFields } from '../../../core/wire/values.ts';

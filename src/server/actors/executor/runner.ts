@@ -1,5 +1,5 @@
 import type { AnyEventObject } from 'xstate';
-import { fromJson } from '../../../../machines/parse-json.ts';
+import { fromJson } from '../../../../machines/util/parse-json.ts';
 import { TransientMap } from '../../../core/util/transient-map.ts';
 import type { ActorRow } from '../../wire/actor-changes.ts';
 import { diffRows } from '../../wire/delta.ts';

@@ -1,6 +1,6 @@
 import type { AnyEventObject } from 'xstate';
-import { canonical, type Json } from '../../../../machines/json.ts';
-import type { JsonText } from '../../../../machines/json-text.ts';
+import { canonical, type Json } from '../../../../machines/util/json.ts';
+import type { JsonText } from '../../../../machines/util/json-text.ts';
 import { isRunning, snapshotOf } from '../../../core/xstate/actors.ts';
 import { RESOLVED } from '../../../core/xstate/events.ts';
 import type { ActorRow } from '../../wire/actor-changes.ts';

@@ -1,5 +1,5 @@
 import type { AnyActorLogic, AnyStateMachine } from 'xstate';
-import type { Json } from '../../../../machines/json.ts';
+import type { Json } from '../../../../machines/util/json.ts';
 import { checkXStateVersion, MODULE_MACHINES } from '../../../core/runtime/introspection/machines.ts';
 import { findUnknownNames } from '../../../core/runtime/introspection/unknown-names.ts';
 import { hash } from '../../../core/util/hash.ts';

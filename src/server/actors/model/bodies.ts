@@ -1,5 +1,5 @@
-import type { Json } from '../../../../machines/json.ts';
-import { fromJson } from '../../../../machines/parse-json.ts';
+import type { Json } from '../../../../machines/util/json.ts';
+import { fromJson } from '../../../../machines/util/parse-json.ts';
 import { revive } from '../../../client/wire/rich-json.ts';
 import { asObject } from '../../../core/util/containers.ts';
 import { type Fields, findJsonFault, nestsTooDeep } from '../../../core/wire/values.ts';

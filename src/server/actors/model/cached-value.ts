@@ -1,4 +1,4 @@
-import { fromJson } from '../../../../machines/parse-json.ts';
+import { fromJson } from '../../../../machines/util/parse-json.ts';
 import { splitTemporalKind } from '../../../client/wire/temporal.ts';
 import { isObject } from '../../../core/util/containers.ts';
 import { isTagged, PLAIN } from './tagged-json.ts';

@@ -1,6 +1,6 @@
 import { LRUCache } from 'lru-cache';
-import type { Json } from '../../../../machines/json.ts';
-import { fromJson } from '../../../../machines/parse-json.ts';
+import type { Json } from '../../../../machines/util/json.ts';
+import { fromJson } from '../../../../machines/util/parse-json.ts';
 import type { ChildRecord, Details, Invocation, InvocationKind, TimerRecord } from './record-types.ts';
 
 /**

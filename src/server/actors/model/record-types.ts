@@ -1,5 +1,5 @@
 import type { AnyEventObject } from 'xstate';
-import type { Json } from '../../../../machines/json.ts';
+import type { Json } from '../../../../machines/util/json.ts';
 import type { InvocationKind } from '../../../core/xstate/invocation-kind.ts';
 import type { KeySpelling, TextDelta } from '../../wire/actor-changes.ts';
 

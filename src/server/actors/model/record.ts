@@ -1,7 +1,7 @@
-import type { Json } from '../../../../machines/json.ts';
-import { type JsonText, jsonObject, toJson, withoutTypes } from '../../../../machines/json-text.ts';
-import { fromJson } from '../../../../machines/parse-json.ts';
 import type { Resting } from '../../../../machines/server/durable-actor.machine.ts';
+import type { Json } from '../../../../machines/util/json.ts';
+import { type JsonText, jsonObject, toJson, withoutTypes } from '../../../../machines/util/json-text.ts';
+import { fromJson } from '../../../../machines/util/parse-json.ts';
 import { plainText } from '../../../client/wire/rich-json.ts';
 import type { Rate, SlotLimit, WaitReason } from '../../../client/wire/waits.ts';
 import { isObject } from '../../../core/util/containers.ts';

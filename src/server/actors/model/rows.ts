@@ -1,5 +1,5 @@
-import type { Json } from '../../../../machines/json.ts';
-import { fromJson } from '../../../../machines/parse-json.ts';
+import type { Json } from '../../../../machines/util/json.ts';
+import { fromJson } from '../../../../machines/util/parse-json.ts';
 import { define, isPrimitive } from '../../../core/util/containers.ts';
 
 /** The stored form of a query result of postgres.js: an array with metadata, such as `count`, that is not enumerable. */

@@ -1,5 +1,5 @@
-import { type JsonText, TYPES_MARK, withoutTypes } from '../../../../machines/json-text.ts';
-import { fromJson } from '../../../../machines/parse-json.ts';
+import { type JsonText, TYPES_MARK, withoutTypes } from '../../../../machines/util/json-text.ts';
+import { fromJson } from '../../../../machines/util/parse-json.ts';
 import type { Types } from '../../../client/wire/rich-json.ts';
 import { splitTemporalKind, temporalKindOf } from '../../../client/wire/temporal.ts';
 

@@ -1,5 +1,5 @@
-import { TYPES_MARK, withoutTypes } from '../../../../machines/json-text.ts';
-import { fromJson } from '../../../../machines/parse-json.ts';
+import { TYPES_MARK, withoutTypes } from '../../../../machines/util/json-text.ts';
+import { fromJson } from '../../../../machines/util/parse-json.ts';
 import { isBinaryKind } from '../../../client/wire/bytes.ts';
 import { Repeats } from '../../../client/wire/rich-json.ts';
 import { splitTemporalKind } from '../../../client/wire/temporal.ts';

@@ -1,5 +1,5 @@
-import { withoutTypes } from '../../../../machines/json-text.ts';
-import { fromJson } from '../../../../machines/parse-json.ts';
+import { withoutTypes } from '../../../../machines/util/json-text.ts';
+import { fromJson } from '../../../../machines/util/parse-json.ts';
 import { decodeBytes, isBinary } from '../../../client/wire/bytes.ts';
 import { bodyOf, isSuppression, plainText, revive } from '../../../client/wire/rich-json.ts';
 import { temporalNameOf } from '../../../client/wire/temporal.ts';

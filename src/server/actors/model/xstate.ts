@@ -8,7 +8,7 @@ import {
   createActor,
   type InspectionEvent,
 } from 'xstate';
-import type { Json } from '../../../../machines/json.ts';
+import type { Json } from '../../../../machines/util/json.ts';
 import {
   identify,
   interceptActions,

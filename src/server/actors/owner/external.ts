@@ -1,4 +1,4 @@
-import { fromJson } from '../../../../machines/parse-json.ts';
+import { fromJson } from '../../../../machines/util/parse-json.ts';
 import { findJsonFault } from '../../../core/wire/values.ts';
 import type { OutboxMessage } from '../../wire/actor-changes.ts';
 import type { CallResult } from '../executor/protocol.ts';

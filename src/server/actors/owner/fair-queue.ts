@@ -1,4 +1,4 @@
-import { invariant } from '../../../../machines/assert.ts';
+import { invariant } from '../../../../machines/util/assert.ts';
 import { TransientMap } from '../../../core/util/transient-map.ts';
 
 /** Names a source of work, from the general to the specific, such as `['timer', 'order']`. */

@@ -1,7 +1,7 @@
-import { invariant } from '../../../../machines/assert.ts';
 import { ERROR } from '../../../../machines/error-codes.ts';
-import { OMITTED } from '../../../../machines/json-text.ts';
 import { REQUESTS } from '../../../../machines/server/actor-requests.ts';
+import { invariant } from '../../../../machines/util/assert.ts';
+import { OMITTED } from '../../../../machines/util/json-text.ts';
 import { hash } from '../../../core/util/hash.ts';
 import { TransientMap } from '../../../core/util/transient-map.ts';
 import type { ActorRow } from '../../wire/actor-changes.ts';

@@ -1,5 +1,5 @@
-import { invariant } from '../../../../machines/assert.ts';
 import type { ExecutorEnding, ExecutorTask } from '../../../../machines/server/executor.machine.ts';
+import { invariant } from '../../../../machines/util/assert.ts';
 import { hash } from '../../../core/util/hash.ts';
 import type { ActorRow } from '../../wire/actor-changes.ts';
 import type { ActorReport, StepReport } from '../executor/protocol.ts';

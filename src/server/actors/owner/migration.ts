@@ -1,5 +1,5 @@
-import type { Json } from '../../../../machines/json.ts';
-import { fromJson } from '../../../../machines/parse-json.ts';
+import type { Json } from '../../../../machines/util/json.ts';
+import { fromJson } from '../../../../machines/util/parse-json.ts';
 import { isActiveIn } from '../../../core/util/state-paths.ts';
 import type { ActorSummary } from '../../wire/actor-changes.ts';
 import { type ActorType, hasTimersOrInvocations } from '../model/actor-types.ts';

@@ -1,4 +1,4 @@
-import { invariant } from '../../../../machines/assert.ts';
+import { invariant } from '../../../../machines/util/assert.ts';
 import { counted } from '../../../core/util/format.ts';
 import type { Notice } from '../../../core/wire/notice.ts';
 import {

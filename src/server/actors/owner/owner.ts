@@ -1,8 +1,8 @@
-import { invariant } from '../../../../machines/assert.ts';
 import { ERROR } from '../../../../machines/error-codes.ts';
-import { type JsonText, withoutTypes } from '../../../../machines/json-text.ts';
 import type { JsonEvent } from '../../../../machines/operations.ts';
-import { fromJson } from '../../../../machines/parse-json.ts';
+import { invariant } from '../../../../machines/util/assert.ts';
+import { type JsonText, withoutTypes } from '../../../../machines/util/json-text.ts';
+import { fromJson } from '../../../../machines/util/parse-json.ts';
 import { innerFrames } from '../../../core/util/format.ts';
 import type { Notice } from '../../../core/wire/notice.ts';
 import { FAILURE_EVENT_TYPES, INIT } from '../../../core/xstate/events.ts';

@@ -1,4 +1,4 @@
-import type { JsonText } from '../../../../machines/json-text.ts';
+import type { JsonText } from '../../../../machines/util/json-text.ts';
 import type { ProgressMark } from '../../../client/wire/progress.ts';
 import type { ActorStep } from '../../../core/runtime/chart-actor.ts';
 import type { Timers } from '../../../core/runtime/ports.ts';

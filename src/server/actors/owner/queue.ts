@@ -1,4 +1,4 @@
-import { invariant } from '../../../../machines/assert.ts';
+import { invariant } from '../../../../machines/util/assert.ts';
 import { TransientMap } from '../../../core/util/transient-map.ts';
 import type { ActorRow } from '../../wire/actor-changes.ts';
 import type { ActorOperation } from '../../wire/operations.ts';

@@ -1,6 +1,6 @@
 import * as v from 'valibot';
-import { canonical, type Json } from '../../../../machines/json.ts';
-import { fromJson } from '../../../../machines/parse-json.ts';
+import { canonical, type Json } from '../../../../machines/util/json.ts';
+import { fromJson } from '../../../../machines/util/parse-json.ts';
 import {
   binaryKindOf,
   decodeBytes,

@@ -1,5 +1,5 @@
-import type { JsonText } from '../../../../machines/json-text.ts';
-import { fromJson } from '../../../../machines/parse-json.ts';
+import type { JsonText } from '../../../../machines/util/json-text.ts';
+import { fromJson } from '../../../../machines/util/parse-json.ts';
 import { richText } from '../../../client/wire/rich-json.ts';
 import { isAfter } from '../../../core/xstate/events.ts';
 import type { ActorRow } from '../../wire/actor-changes.ts';

@@ -1,6 +1,6 @@
-import { type JsonText, jsonList, jsonObject, toJson } from '../../../../machines/json-text.ts';
 import type { JsonEvent } from '../../../../machines/operations.ts';
-import { fromJson } from '../../../../machines/parse-json.ts';
+import { type JsonText, jsonList, jsonObject, toJson } from '../../../../machines/util/json-text.ts';
+import { fromJson } from '../../../../machines/util/parse-json.ts';
 import { richText } from '../../../client/wire/rich-json.ts';
 import { replaceObjects } from '../../../core/util/containers.ts';
 import { childEventType, INIT, REJECTED, RESOLVED } from '../../../core/xstate/events.ts';

@@ -1,7 +1,7 @@
 import * as v from 'valibot';
 import type { AnyActorLogic, AnyStateMachine, AnyStateNode } from 'xstate';
-import type { JsonText } from '../../../../machines/json-text.ts';
-import { fromJson } from '../../../../machines/parse-json.ts';
+import type { JsonText } from '../../../../machines/util/json-text.ts';
+import { fromJson } from '../../../../machines/util/parse-json.ts';
 import { define, isPrimitive, replaceObjects } from '../../../core/util/containers.ts';
 import type { Snapshot } from '../../../core/xstate/actors.ts';
 import { isInlineSrc, isInternal, REJECTED } from '../../../core/xstate/events.ts';

@@ -1,6 +1,6 @@
-import { canonical, type Json } from '../../../../machines/json.ts';
-import { type JsonText, withoutTypes } from '../../../../machines/json-text.ts';
-import { fromJson } from '../../../../machines/parse-json.ts';
+import { canonical, type Json } from '../../../../machines/util/json.ts';
+import { type JsonText, withoutTypes } from '../../../../machines/util/json-text.ts';
+import { fromJson } from '../../../../machines/util/parse-json.ts';
 import { define, isObject } from '../../../core/util/containers.ts';
 import { isError } from '../model/error-fields.ts';
 import { TAG } from '../model/tagged-json.ts';

@@ -1,5 +1,5 @@
 import type { AnyActorLogic, AnyEventObject, AnyStateMachine } from 'xstate';
-import type { JsonText } from '../../../../machines/json-text.ts';
+import type { JsonText } from '../../../../machines/util/json-text.ts';
 import { richText } from '../../../client/wire/rich-json.ts';
 import { isPrimitive, replaceObjects } from '../../../core/util/containers.ts';
 import { isAfter } from '../../../core/xstate/events.ts';

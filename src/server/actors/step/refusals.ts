@@ -1,7 +1,7 @@
 import type { AnyEventObject } from 'xstate';
 import { ERROR } from '../../../../machines/error-codes.ts';
-import { fromJson } from '../../../../machines/parse-json.ts';
 import type { CauseType } from '../../../../machines/server/durable-actor.machine.ts';
+import { fromJson } from '../../../../machines/util/parse-json.ts';
 import { stateText } from '../../../core/runtime/plain-data.ts';
 import { isInternal, REJECTED, RESOLVED } from '../../../core/xstate/events.ts';
 import type { ActorRow } from '../../wire/actor-changes.ts';

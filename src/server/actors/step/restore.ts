@@ -1,6 +1,6 @@
 import type { AnyActorLogic, AnyStateMachine } from 'xstate';
-import type { Json } from '../../../../machines/json.ts';
-import type { JsonText } from '../../../../machines/json-text.ts';
+import type { Json } from '../../../../machines/util/json.ts';
+import type { JsonText } from '../../../../machines/util/json-text.ts';
 import { define } from '../../../core/util/containers.ts';
 import { isActiveIn } from '../../../core/util/state-paths.ts';
 import { isFields } from '../../../core/wire/values.ts';

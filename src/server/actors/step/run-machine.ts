@@ -1,7 +1,7 @@
 import type { AnyEventObject } from 'xstate';
-import { jsonList } from '../../../../machines/json-text.ts';
 import { isRequestType } from '../../../../machines/server/actor-requests.ts';
 import type { Resting } from '../../../../machines/server/durable-actor.machine.ts';
+import { jsonList } from '../../../../machines/util/json-text.ts';
 import { bytesOfJson } from '../../../core/wire/values.ts';
 import { isRunning, snapshotOf } from '../../../core/xstate/actors.ts';
 import { END_EVENT_TYPES } from '../../../core/xstate/events.ts';

@@ -1,4 +1,4 @@
-import { canonical, type Json } from '../../../../machines/json.ts';
+import { canonical, type Json } from '../../../../machines/util/json.ts';
 import { hash } from '../../../core/util/hash.ts';
 import type { ActorRow } from '../../wire/actor-changes.ts';
 import type { ActorView } from '../../wire/operations.ts';

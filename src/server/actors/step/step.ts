@@ -1,4 +1,3 @@
-import { invariant } from '../../../../machines/assert.ts';
 import { ERROR } from '../../../../machines/error-codes.ts';
 import { isRequestType } from '../../../../machines/server/actor-requests.ts';
 import {
@@ -8,6 +7,7 @@ import {
   durableActorMachine,
   type Resting,
 } from '../../../../machines/server/durable-actor.machine.ts';
+import { invariant } from '../../../../machines/util/assert.ts';
 import { createStepper } from '../../../core/runtime/step.ts';
 import { snapshotOf } from '../../../core/xstate/actors.ts';
 import type { ActorRow } from '../../wire/actor-changes.ts';

@@ -1,5 +1,5 @@
 import type { AnyActorLogic, AnyStateMachine } from 'xstate';
-import type { Json } from '../../../../machines/json.ts';
+import type { Json } from '../../../../machines/util/json.ts';
 import { type ChartState, statesOf } from '../../../core/xstate/outline.ts';
 import { describeSpawns, describeState, statePathOf } from '../model/declarations.ts';
 import type { ChildRecord, Declaration } from '../model/record.ts';

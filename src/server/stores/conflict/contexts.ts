@@ -1,8 +1,8 @@
 import { deflateSync, inflateSync } from 'node:zlib';
 import * as v from 'valibot';
 import type { VersionVector } from '../../../../machines/clocks/version-vector.ts';
-import { fromJson } from '../../../../machines/parse-json.ts';
 import { MAX_COUNT } from '../../../../machines/register/owner.ts';
+import { fromJson } from '../../../../machines/util/parse-json.ts';
 import { formatLanes, hashItem } from '../../../core/replica/gossip/digest-trie.ts';
 import type { Signer } from './signer.ts';
 

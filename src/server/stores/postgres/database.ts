@@ -1,7 +1,7 @@
 import type { Socket } from 'node:net';
 import { context, createContextKey, ROOT_CONTEXT } from '@opentelemetry/api';
 import pg from 'pg';
-import { fromJson } from '../../../../machines/parse-json.ts';
+import { fromJson } from '../../../../machines/util/parse-json.ts';
 import { monotonicMs, NamedTimers } from '../../../core/platform/clock.ts';
 import type { Logger } from '../../../core/platform/log.ts';
 import { hash } from '../../../core/util/hash.ts';

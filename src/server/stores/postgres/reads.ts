@@ -1,6 +1,6 @@
 import { ERROR } from '../../../../machines/error-codes.ts';
-import type { JsonText } from '../../../../machines/json-text.ts';
-import { fromJson } from '../../../../machines/parse-json.ts';
+import type { JsonText } from '../../../../machines/util/json-text.ts';
+import { fromJson } from '../../../../machines/util/parse-json.ts';
 import { afterThisTurn, wallMs } from '../../../core/platform/clock.ts';
 import {
   type ActorFilter,

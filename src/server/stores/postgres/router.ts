@@ -1,6 +1,6 @@
 import { Subject } from 'rxjs';
 import { ERROR } from '../../../../machines/error-codes.ts';
-import { fromJson } from '../../../../machines/parse-json.ts';
+import { fromJson } from '../../../../machines/util/parse-json.ts';
 import { monotonicMs, NamedTimers, wallMs } from '../../../core/platform/clock.ts';
 import type { Line } from '../../../core/platform/lines.ts';
 import { TransientMap } from '../../../core/util/transient-map.ts';

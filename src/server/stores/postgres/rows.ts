@@ -1,6 +1,6 @@
 import { createHash } from 'node:crypto';
-import type { JsonText } from '../../../../machines/json-text.ts';
-import { fromJson } from '../../../../machines/parse-json.ts';
+import type { JsonText } from '../../../../machines/util/json-text.ts';
+import { fromJson } from '../../../../machines/util/parse-json.ts';
 import { fmix32, hash } from '../../../core/util/hash.ts';
 import { damagedRow } from '../../actors/model/record.ts';
 import {

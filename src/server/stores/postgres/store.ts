@@ -1,6 +1,6 @@
 import { LRUCache } from 'lru-cache';
-import { fromJson } from '../../../../machines/parse-json.ts';
 import type { Claim } from '../../../../machines/server/ownership.machine.ts';
+import { fromJson } from '../../../../machines/util/parse-json.ts';
 import { afterThisTurn, monotonicMs } from '../../../core/platform/clock.ts';
 import { hash } from '../../../core/util/hash.ts';
 import { TransientMap } from '../../../core/util/transient-map.ts';

@@ -1,4 +1,4 @@
-import type { JsonText } from '../../../../machines/json-text.ts';
+import type { JsonText } from '../../../../machines/util/json-text.ts';
 import { monotonicMs } from '../../../core/platform/clock.ts';
 import type { Timers } from '../../../core/runtime/ports.ts';
 import type { ChangeSink, PreparedStream } from '../../actors/actor-service.ts';

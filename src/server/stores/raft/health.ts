@@ -1,8 +1,8 @@
 import * as v from 'valibot';
-import { parseJson } from '../../../../machines/parse-json.ts';
 import { lastIndex } from '../../../../machines/raft/log.ts';
 import { isVoter } from '../../../../machines/raft/membership.ts';
 import { isRecovering } from '../../../../machines/raft/recovery.ts';
+import { parseJson } from '../../../../machines/util/parse-json.ts';
 import type { Line } from '../../../core/platform/lines.ts';
 import { packageVersion } from '../../../core/platform/package.ts';
 import { describeReplay } from '../../../core/replica/raft/index.ts';

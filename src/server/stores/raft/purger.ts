@@ -1,4 +1,4 @@
-import { invariant } from '../../../../machines/assert.ts';
+import { invariant } from '../../../../machines/util/assert.ts';
 import { monotonicMs, pause } from '../../../core/platform/clock.ts';
 import type { StoreResponse } from '../../actors/actor-service.ts';
 import { operationFailed, unavailable } from '../../util/http-error.ts';

@@ -1,9 +1,9 @@
 import { Subject } from 'rxjs';
-import { OMITTED } from '../../../../machines/json-text.ts';
 import { leaderMark } from '../../../../machines/raft/divergence.ts';
 import type { Entry, LeaderCall } from '../../../../machines/raft/events.ts';
 import { lastIndex } from '../../../../machines/raft/log.ts';
 import type { Result } from '../../../../machines/requests/events.ts';
+import { OMITTED } from '../../../../machines/util/json-text.ts';
 import { unlessCorrupt } from '../../../core/replica/raft/index.ts';
 import type { NodeStreams } from '../../../core/replica/replica.ts';
 import { emit, listen } from '../../../core/runtime/chart-actor.ts';

@@ -1,6 +1,6 @@
-import { excerpt, type Json, sameJson } from '../../../../machines/json.ts';
-import { withoutTypes } from '../../../../machines/json-text.ts';
-import { fromJson } from '../../../../machines/parse-json.ts';
+import { excerpt, type Json, sameJson } from '../../../../machines/util/json.ts';
+import { withoutTypes } from '../../../../machines/util/json-text.ts';
+import { fromJson } from '../../../../machines/util/parse-json.ts';
 import { counted } from '../../../core/util/format.ts';
 import type { HistoryEvent } from '../../../tools/histories/history.ts';
 import { operations, type RecordedOperation } from '../../../tools/histories/operations.ts';

@@ -1,6 +1,6 @@
 import type { AnyEventObject } from 'xstate';
 import type { JsonEvent } from '../../../../machines/operations.ts';
-import { fromJson } from '../../../../machines/parse-json.ts';
+import { fromJson } from '../../../../machines/util/parse-json.ts';
 import type { Exported } from '../../../core/runtime/introspection/machines.ts';
 import { isInternal } from '../../../core/xstate/events.ts';
 import { endOfInvocation } from '../../actors/executor/attempts.ts';

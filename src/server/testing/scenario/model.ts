@@ -1,6 +1,6 @@
 import type { AnyEventObject } from 'xstate';
-import type { Json } from '../../../../machines/json.ts';
-import { fromJson } from '../../../../machines/parse-json.ts';
+import type { Json } from '../../../../machines/util/json.ts';
+import { fromJson } from '../../../../machines/util/parse-json.ts';
 import { withReadings } from '../../../core/platform/virtual-globals.ts';
 import { childEventType } from '../../../core/xstate/events.ts';
 import type { Model, Sent } from '../../../tools/model-check/model.ts';

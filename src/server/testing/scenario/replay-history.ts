@@ -1,5 +1,5 @@
 import type { AnyEventObject } from 'xstate';
-import { canonical, type Json } from '../../../../machines/json.ts';
+import { canonical, type Json } from '../../../../machines/util/json.ts';
 import { revive } from '../../../client/wire/rich-json.ts';
 import { createSeededReadings, type Readings, withReadings } from '../../../core/platform/virtual-globals.ts';
 import { machinesIn } from '../../../core/runtime/introspection/machines.ts';

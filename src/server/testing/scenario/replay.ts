@@ -1,6 +1,6 @@
-import { excerpt } from '../../../../machines/json.ts';
 import type { JsonEvent } from '../../../../machines/operations.ts';
-import { fromJson } from '../../../../machines/parse-json.ts';
+import { excerpt } from '../../../../machines/util/json.ts';
+import { fromJson } from '../../../../machines/util/parse-json.ts';
 import { createSeededReadings, withReadings } from '../../../core/platform/virtual-globals.ts';
 import { eventText } from '../../../core/runtime/introspection/labels.ts';
 import { stateText } from '../../../core/runtime/plain-data.ts';

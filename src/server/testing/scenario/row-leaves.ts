@@ -1,6 +1,6 @@
-import type { Json } from '../../../../machines/json.ts';
-import type { JsonText } from '../../../../machines/json-text.ts';
-import { fromJson } from '../../../../machines/parse-json.ts';
+import type { Json } from '../../../../machines/util/json.ts';
+import type { JsonText } from '../../../../machines/util/json-text.ts';
+import { fromJson } from '../../../../machines/util/parse-json.ts';
 import { isFields } from '../../../core/wire/values.ts';
 import { readData, sharesData } from '../../actors/model/child-data.ts';
 import { ChildIndex, encodeDetails } from '../../actors/model/details.ts';

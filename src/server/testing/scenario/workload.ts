@@ -1,6 +1,6 @@
 import { ERROR } from '../../../../machines/error-codes.ts';
-import type { Json } from '../../../../machines/json.ts';
-import { fromJson } from '../../../../machines/parse-json.ts';
+import type { Json } from '../../../../machines/util/json.ts';
+import { fromJson } from '../../../../machines/util/parse-json.ts';
 import { errorOutcome } from '../../../tools/workloads/maelstrom.ts';
 import { anything, index, type ReplyShapes } from '../../../tools/workloads/replies.ts';
 import {

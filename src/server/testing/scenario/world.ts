@@ -1,5 +1,5 @@
 import type { AnyEventObject, AnyMachineSnapshot } from 'xstate';
-import { fromJson } from '../../../../machines/parse-json.ts';
+import { fromJson } from '../../../../machines/util/parse-json.ts';
 import { inWords, UsageError } from '../../../core/util/usage.ts';
 import { snapshotOf } from '../../../core/xstate/actors.ts';
 import { type ChartState, statesOf } from '../../../core/xstate/outline.ts';

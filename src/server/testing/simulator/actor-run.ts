@@ -1,5 +1,5 @@
-import { invariant } from '../../../../machines/assert.ts';
-import { type Json, sameJson } from '../../../../machines/json.ts';
+import { invariant } from '../../../../machines/util/assert.ts';
+import { type Json, sameJson } from '../../../../machines/util/json.ts';
 import type { NodeOptions } from '../../../core/replica/replica.ts';
 import type { Timers } from '../../../core/runtime/ports.ts';
 import type { TraceSink } from '../../../core/trace/format.ts';

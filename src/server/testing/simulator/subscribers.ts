@@ -1,6 +1,6 @@
-import type { Json } from '../../../../machines/json.ts';
-import { withoutTypes } from '../../../../machines/json-text.ts';
-import { fromJson } from '../../../../machines/parse-json.ts';
+import type { Json } from '../../../../machines/util/json.ts';
+import { withoutTypes } from '../../../../machines/util/json-text.ts';
+import { fromJson } from '../../../../machines/util/parse-json.ts';
 import type { ReplicatedState } from '../../../core/replica/raft/index.ts';
 import type { Prng } from '../../../core/util/prng.ts';
 import type { SimulatedHost } from '../../../tools/simulator/host.ts';

@@ -1,5 +1,5 @@
 import * as v from 'valibot';
-import { fromJson } from '../../../../machines/parse-json.ts';
+import { fromJson } from '../../../../machines/util/parse-json.ts';
 import { createChecker, fields, rule } from '../../../client/argument-checks.ts';
 import { NAME } from '../../../client/signatures.ts';
 import { DetailedSnapshot, type SentExplanation, type SentSnapshot } from '../../../client/snapshots.ts';

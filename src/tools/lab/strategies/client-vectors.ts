@@ -1,5 +1,5 @@
 import { sum } from 'd3-array';
-import type { Json } from '../../../../machines/json.ts';
+import type { Json } from '../../../../machines/util/json.ts';
 import { type Context, printVector, type Replica, type StampedVersion, type Strategy } from './strategy.ts';
 
 /**

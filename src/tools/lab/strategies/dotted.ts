@@ -1,5 +1,4 @@
 import { EMPTY_VECTOR, join, type VersionVector } from '../../../../machines/clocks/version-vector.ts';
-import type { Json } from '../../../../machines/json.ts';
 import { NO_LINEAGE } from '../../../../machines/register/lineage.ts';
 import type { Owner } from '../../../../machines/register/owner.ts';
 import {
@@ -7,6 +6,7 @@ import {
   siblingsRegisterMachine,
 } from '../../../../machines/register/siblings.machine.ts';
 import type { Versions } from '../../../../machines/register/versions.ts';
+import type { Json } from '../../../../machines/util/json.ts';
 import { createStepper } from '../../../core/runtime/step.ts';
 import { joinVectorContexts, printVector, type Strategy } from './strategy.ts';
 

@@ -1,7 +1,7 @@
 import * as hybridClock from '../../../../machines/clocks/hybrid.ts';
 import * as lamportClock from '../../../../machines/clocks/lamport.ts';
 import { commitTimestamp, interval, commitWait as waitFor } from '../../../../machines/clocks/true-time.ts';
-import type { Json } from '../../../../machines/json.ts';
+import type { Json } from '../../../../machines/util/json.ts';
 import { EPOCH_MS } from '../script.ts';
 import type { LabWrite, ReplicaSetup, Strategy } from './strategy.ts';
 

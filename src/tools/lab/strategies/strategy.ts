@@ -1,5 +1,5 @@
 import { EMPTY_VECTOR, join, type VersionVector } from '../../../../machines/clocks/version-vector.ts';
-import type { Json } from '../../../../machines/json.ts';
+import type { Json } from '../../../../machines/util/json.ts';
 
 /**
  * A strategy decides which of two versions of a key survives. All strategies have this interface, so that they can

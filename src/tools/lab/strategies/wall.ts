@@ -1,7 +1,7 @@
 import { nextTimestamp } from '../../../../machines/clocks/wall.ts';
-import type { Json } from '../../../../machines/json.ts';
 import { type LwwEvent, lwwRegisterMachine } from '../../../../machines/register/lww.machine.ts';
 import type { LwwEntry } from '../../../../machines/register/lww-entry.ts';
+import type { Json } from '../../../../machines/util/json.ts';
 import { createStepper } from '../../../core/runtime/step.ts';
 import { EPOCH_MS } from '../script.ts';
 import type { Strategy } from './strategy.ts';

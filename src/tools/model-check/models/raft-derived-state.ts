@@ -1,8 +1,8 @@
-import { invariant } from '../../../../machines/assert.ts';
 import type { Progress, RaftContext } from '../../../../machines/raft/context.ts';
 import type { Entry } from '../../../../machines/raft/events.ts';
 import { termAt } from '../../../../machines/raft/log.ts';
 import type { Membership } from '../../../../machines/raft/types.ts';
+import { invariant } from '../../../../machines/util/assert.ts';
 
 /**
  * The checks that the model checker and the simulator share. They use none of the chart's code for memberships, so a

@@ -1,11 +1,11 @@
 import type { SnapshotFrom } from 'xstate';
-import { invariant } from '../../../../machines/assert.ts';
 import type { RestoredState } from '../../../../machines/raft/context.ts';
 import type { Entry, RaftEffect, RaftEvent, RaftMessage } from '../../../../machines/raft/events.ts';
 import { type Log, lastIndex, slice } from '../../../../machines/raft/log.ts';
 import type { raftMachine } from '../../../../machines/raft/raft.machine.ts';
 import { triage } from '../../../../machines/raft/terms.ts';
 import type { Membership } from '../../../../machines/raft/types.ts';
+import { invariant } from '../../../../machines/util/assert.ts';
 import type { Stepper } from '../../../core/runtime/step.ts';
 import type { EventOutcome, Sent } from '../model.ts';
 import { checkQuorums } from './raft-derived-state.ts';

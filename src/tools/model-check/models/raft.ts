@@ -1,4 +1,3 @@
-import { InvariantViolation, invariant } from '../../../../machines/assert.ts';
 import type { RaftContext } from '../../../../machines/raft/context.ts';
 import { defersTo } from '../../../../machines/raft/election.ts';
 import type { Entry, RaftEvent, SnapshotRequest } from '../../../../machines/raft/events.ts';
@@ -8,6 +7,7 @@ import { raftMachine } from '../../../../machines/raft/raft.machine.ts';
 import { markForwarded } from '../../../../machines/raft/reads.ts';
 import { mayDiscardState } from '../../../../machines/raft/snapshot-receiver.ts';
 import type { Membership } from '../../../../machines/raft/types.ts';
+import { InvariantViolation, invariant } from '../../../../machines/util/assert.ts';
 import { nameNodes } from '../../../core/maelstrom/protocol/roles.ts';
 import { createStepper, type Stepper } from '../../../core/runtime/step.ts';
 import { configOf, createMachineWithStepLimit } from '../../paths/config.ts';

@@ -1,6 +1,6 @@
 import type { AnyEventObject, AnyMachineSnapshot } from 'xstate';
 import type { JsonEvent } from '../../../../machines/operations.ts';
-import { fromJson } from '../../../../machines/parse-json.ts';
+import { fromJson } from '../../../../machines/util/parse-json.ts';
 import {
   listClients,
   type ProtocolDefinition,

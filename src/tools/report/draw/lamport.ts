@@ -1,6 +1,6 @@
 import { groups } from 'd3-array';
 import type { JsonEvent } from '../../../../machines/operations.ts';
-import { fromJson } from '../../../../machines/parse-json.ts';
+import { fromJson } from '../../../../machines/util/parse-json.ts';
 import { counted, formatNumber, formatSeconds } from '../../../core/util/format.ts';
 import { type DiagramNote, drawLamport, type LamportMessage } from '../../html/lamport.ts';
 import { legend } from '../../html/markup.ts';

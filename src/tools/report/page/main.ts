@@ -1,4 +1,4 @@
-import { fromJson } from '../../../../machines/parse-json.ts';
+import { fromJson } from '../../../../machines/util/parse-json.ts';
 import { type PackedRun, unpacked } from '../data.ts';
 import { RunView } from './run-view.ts';
 

@@ -1,7 +1,7 @@
-import { invariant } from '../../../../machines/assert.ts';
 import type { RaftContext } from '../../../../machines/raft/context.ts';
 import type { RaftEvent } from '../../../../machines/raft/events.ts';
 import { type LogBase, lastIndex, termAt } from '../../../../machines/raft/log.ts';
+import { invariant } from '../../../../machines/util/assert.ts';
 
 /**
  * Knows the whole log of each leader, also the compacted part, and checks followers against it. After a loss of data,

@@ -1,7 +1,7 @@
-import { invariant } from '../../../../machines/assert.ts';
 import type { RaftContext } from '../../../../machines/raft/context.ts';
 import type { RaftEvent } from '../../../../machines/raft/events.ts';
 import { bytesOf, entryAt, isEvicted } from '../../../../machines/raft/log.ts';
+import { invariant } from '../../../../machines/util/assert.ts';
 
 /** A follower that has responded within this time is alive, however slow its link is. */
 const ALIVE_MS = 5000;

@@ -1,10 +1,10 @@
-import { invariant } from '../../../../machines/assert.ts';
 import type { Item } from '../../../../machines/conflict-store/items.ts';
 import { itemId } from '../../../../machines/gossip/messages.ts';
-import { canonical, type Json, sameJson } from '../../../../machines/json.ts';
 import { includes, type Lineage, NO_LINEAGE } from '../../../../machines/register/lineage.ts';
 import type { LwwEntry } from '../../../../machines/register/lww-entry.ts';
 import { eventOf, read, type Slot, type Versions } from '../../../../machines/register/versions.ts';
+import { invariant } from '../../../../machines/util/assert.ts';
+import { canonical, type Json, sameJson } from '../../../../machines/util/json.ts';
 import { isTombstone, readEntry, readVersions } from '../../../core/replica/gossip/items.ts';
 import type { ActorStep } from '../../../core/runtime/chart-actor.ts';
 import { counted, formatNumber } from '../../../core/util/format.ts';

@@ -1,7 +1,7 @@
-import { invariant } from '../../../../machines/assert.ts';
 import type { RaftContext } from '../../../../machines/raft/context.ts';
 import type { RaftEvent } from '../../../../machines/raft/events.ts';
 import { lastIndex } from '../../../../machines/raft/log.ts';
+import { invariant } from '../../../../machines/util/assert.ts';
 import type { ActorStep } from '../../../core/runtime/chart-actor.ts';
 import type { TraceSink } from '../../../core/trace/format.ts';
 import { counted } from '../../../core/util/format.ts';

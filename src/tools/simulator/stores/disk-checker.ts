@@ -1,5 +1,3 @@
-import { invariant } from '../../../../machines/assert.ts';
-import { canonical, type Json, sameJson } from '../../../../machines/json.ts';
 import type { RestoredState } from '../../../../machines/raft/context.ts';
 import {
   append,
@@ -13,6 +11,8 @@ import {
   logOf,
 } from '../../../../machines/raft/log.ts';
 import type { Checkpoint, IncomingSnapshot } from '../../../../machines/raft/types.ts';
+import { invariant } from '../../../../machines/util/assert.ts';
+import { canonical, type Json, sameJson } from '../../../../machines/util/json.ts';
 import type { Disk, DiskWrite, Restored, SnapshotReader } from '../../../core/runtime/ports.ts';
 import type { NetworkBody } from '../trace.ts';
 

@@ -1,4 +1,4 @@
-import { invariant } from '../../../../machines/assert.ts';
+import { invariant } from '../../../../machines/util/assert.ts';
 import { someFault } from '../../faults/grammar.ts';
 import { isLoadFault } from '../../faults/load.ts';
 import { hasDefiniteResult } from '../../histories/history.ts';

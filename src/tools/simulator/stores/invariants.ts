@@ -1,11 +1,11 @@
-import { invariant } from '../../../../machines/assert.ts';
-import { canonical, type Json } from '../../../../machines/json.ts';
 import type { RaftContext } from '../../../../machines/raft/context.ts';
 import type { Entry } from '../../../../machines/raft/events.ts';
 import { entryAt, isEvicted, type Log, lastIndex, slice, termAt } from '../../../../machines/raft/log.ts';
 import { isMember, isSoleVoter } from '../../../../machines/raft/membership.ts';
 import { isRecovering } from '../../../../machines/raft/recovery.ts';
 import type { Membership, MembershipAt } from '../../../../machines/raft/types.ts';
+import { invariant } from '../../../../machines/util/assert.ts';
+import { canonical, type Json } from '../../../../machines/util/json.ts';
 import { inWords } from '../../../core/util/usage.ts';
 import {
   checkDerivedState,

@@ -1,8 +1,8 @@
 import type { SnapshotFrom } from 'xstate';
-import { invariant } from '../../../../machines/assert.ts';
 import type { RaftEvent } from '../../../../machines/raft/events.ts';
 import { membershipOf, membersOf } from '../../../../machines/raft/membership.ts';
 import type { raftMachine } from '../../../../machines/raft/raft.machine.ts';
+import { invariant } from '../../../../machines/util/assert.ts';
 import { hashState } from '../../../core/replica/raft/state-hash.ts';
 import type { ActorStep } from '../../../core/runtime/chart-actor.ts';
 import type { TraceSink } from '../../../core/trace/format.ts';

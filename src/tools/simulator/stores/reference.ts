@@ -1,8 +1,8 @@
-import { invariant } from '../../../../machines/assert.ts';
-import type { Json } from '../../../../machines/json.ts';
 import type { Opaque, RegisterOperation } from '../../../../machines/operations.ts';
 import type { Entry, Origin } from '../../../../machines/raft/events.ts';
 import type { Membership, MembershipAt } from '../../../../machines/raft/types.ts';
+import { invariant } from '../../../../machines/util/assert.ts';
+import type { Json } from '../../../../machines/util/json.ts';
 import { nameOfKey } from '../../../core/replica/raft/registers/key-registers.ts';
 import { identity } from '../../histories/json.ts';
 import { Digest } from '../../search/digest.ts';

@@ -1,8 +1,8 @@
-import { invariant } from '../../../../machines/assert.ts';
 import type { VersionVector } from '../../../../machines/clocks/version-vector.ts';
 import type { Mode, StoreOperation } from '../../../../machines/conflict-store/operations.ts';
-import { canonical, type Json, sameJson } from '../../../../machines/json.ts';
 import { eventOf, read } from '../../../../machines/register/versions.ts';
+import { invariant } from '../../../../machines/util/assert.ts';
+import { canonical, type Json, sameJson } from '../../../../machines/util/json.ts';
 import type { ConflictStoreReplica } from '../../../core/replica/gossip/conflict-store-replica.ts';
 import type { SimulatedHost } from '../host.ts';
 

@@ -1,5 +1,5 @@
 import { catchError, EMPTY, lastValueFrom, merge, type Observable, repeat, takeUntil, tap } from 'rxjs';
-import { fromJson } from '../../../../machines/parse-json.ts';
+import { fromJson } from '../../../../machines/util/parse-json.ts';
 import { monotonicMs, monotonicOriginMs } from '../../../core/platform/clock.ts';
 import type { HttpAddress } from '../../../core/platform/http-address.ts';
 import { createLineSplitter } from '../../../core/platform/lines.ts';

@@ -5,7 +5,7 @@ import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { interval } from 'rxjs';
-import { fromJson } from '../../../../machines/parse-json.ts';
+import { fromJson } from '../../../../machines/util/parse-json.ts';
 import { randomId } from '../../../core/platform/entropy.ts';
 import { packageRoot } from '../../../core/platform/package.ts';
 import type { Feed } from '../../../core/trace/feed.ts';

@@ -2,7 +2,7 @@ import { createInspector } from '@statelyai/inspect';
 import { LRUCache } from 'lru-cache';
 import { WebSocket } from 'ws';
 import { catalogue } from '../../../../machines/index.ts';
-import { fromJson } from '../../../../machines/parse-json.ts';
+import { fromJson } from '../../../../machines/util/parse-json.ts';
 import { afterThisTurn, monotonicMs, pause, sleep } from '../../../core/platform/clock.ts';
 import type { ActorStep } from '../../../core/runtime/chart-actor.ts';
 import { definitionOf } from '../../../core/runtime/introspection/model.ts';

@@ -1,7 +1,7 @@
 import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import type { VectorPairs } from '../../../../machines/conflict-store/operations.ts';
-import type { Json } from '../../../../machines/json.ts';
+import type { Json } from '../../../../machines/util/json.ts';
 import { MESSAGE_BYTES } from '../../../../src/core/replica/gossip/anti-entropy.ts';
 import { MORE, SOAK } from '../../../support/more.ts';
 import { CALM, ReplicaCluster, type Sent } from '../../../support/replica-cluster.ts';

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { MODES, type Mode } from '../../../../machines/conflict-store/operations.ts';
-import { canonical, type Json } from '../../../../machines/json.ts';
 import { eventOf, read } from '../../../../machines/register/versions.ts';
+import { canonical, type Json } from '../../../../machines/util/json.ts';
 import { soakOnly } from '../../../support/more.ts';
 import { ReplicaCluster } from '../../../support/replica-cluster.ts';
 

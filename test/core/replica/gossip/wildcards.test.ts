@@ -1,8 +1,8 @@
 import { expect, it } from 'vitest';
 import type { VersionVector } from '../../../../machines/clocks/version-vector.ts';
-import type { Json } from '../../../../machines/json.ts';
 import { isWildcard } from '../../../../machines/register/lineage.ts';
 import { eventOf, read } from '../../../../machines/register/versions.ts';
+import type { Json } from '../../../../machines/util/json.ts';
 import { Prng } from '../../../../src/core/util/prng.ts';
 import { MORE } from '../../../support/more.ts';
 import { CALM, ReplicaCluster } from '../../../support/replica-cluster.ts';

@@ -1,9 +1,9 @@
 import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import type { Json } from '../../../../machines/json.ts';
 import type { Entry } from '../../../../machines/raft/events.ts';
 import { membershipOf } from '../../../../machines/raft/membership.ts';
 import type { Checkpoint, StateItem } from '../../../../machines/raft/types.ts';
+import type { Json } from '../../../../machines/util/json.ts';
 import { AppliedState } from '../../../../src/core/replica/raft/applied-state.ts';
 import { RegisterStore } from '../../../../src/core/replica/raft/registers/register-store.ts';
 import { ReplicatedState } from '../../../../src/core/replica/raft/replicated-state.ts';

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { expect, it } from 'vitest';
-import type { Json } from '../../../../machines/json.ts';
 import { membershipOf } from '../../../../machines/raft/membership.ts';
+import type { Json } from '../../../../machines/util/json.ts';
 import { StateItems, walkItems } from '../../../../src/core/replica/raft/state-items.ts';
 import { type DurableDisk, type Opened, openDisk } from '../../../../src/core/storage/durable-disk.ts';
 import { kindRange } from '../../../../src/core/storage/keys.ts';

@@ -3,7 +3,7 @@ import { expect, it } from 'vitest';
 
 /** A program imports these only if it uses them, because each takes time to load. */
 const MODULES = {
-  invariant: './machines/assert.ts',
+  invariant: './machines/util/assert.ts',
   ChartActor: './src/core/runtime/chart-actor.ts',
   atTime: './src/core/platform/step-time.ts',
   LiveActor: './src/server/actors/step/live-actor.ts',

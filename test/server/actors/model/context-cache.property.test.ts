@@ -1,6 +1,6 @@
 import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
-import type { JsonText } from '../../../../machines/json-text.ts';
+import type { JsonText } from '../../../../machines/util/json-text.ts';
 import { define, isObject } from '../../../../src/core/util/containers.ts';
 import { ContextCache } from '../../../../src/server/actors/model/context-cache.ts';
 import { decodeView, encodeView } from '../../../../src/server/actors/model/record.ts';

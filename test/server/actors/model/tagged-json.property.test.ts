@@ -1,7 +1,7 @@
 import { runInNewContext } from 'node:vm';
 import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
-import { withoutTypes } from '../../../../machines/json-text.ts';
+import { withoutTypes } from '../../../../machines/util/json-text.ts';
 import { plainText, type Types } from '../../../../src/client/wire/rich-json.ts';
 import { buildRow, decodeView, encodeView, withStatus } from '../../../../src/server/actors/model/record.ts';
 import { toRichJson } from '../../../../src/server/actors/model/tagged-json.ts';

@@ -1,7 +1,7 @@
 import { inspect } from 'node:util';
 import { expect, it } from 'vitest';
 import * as newest from 'xstate';
-import { withoutTypes } from '../../../../machines/json-text.ts';
+import { withoutTypes } from '../../../../machines/util/json-text.ts';
 import { revive } from '../../../../src/client/wire/rich-json.ts';
 import { Prng } from '../../../../src/core/util/prng.ts';
 import { knowsEvent } from '../../../../src/server/actors/model/actor-types.ts';

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import { assign, createMachine } from 'xstate';
 import { ERROR } from '../../../../machines/error-codes.ts';
-import type { JsonText } from '../../../../machines/json-text.ts';
+import type { JsonText } from '../../../../machines/util/json-text.ts';
 import { StateItems } from '../../../../src/core/replica/raft/state-items.ts';
 import { runToEnd } from '../../../../src/core/util/sliced.ts';
 import { KeyStore } from '../../../../src/server/stores/raft/keys/key-store.ts';

@@ -1,7 +1,7 @@
-import { invariant } from '../../../../machines/assert.ts';
 import { isDefinite } from '../../../../machines/error-codes.ts';
-import type { Json } from '../../../../machines/json.ts';
 import { type KeyValue, rangeOfKey, rangeOfPrefix } from '../../../../machines/register/values.ts';
+import { invariant } from '../../../../machines/util/assert.ts';
+import type { Json } from '../../../../machines/util/json.ts';
 import { awaitTurn } from '../../../../src/client/lock.ts';
 import { yieldToEventLoop } from '../../../../src/core/platform/clock.ts';
 import { INLINE_BYTES } from '../../../../src/core/replica/raft/registers/key-items.ts';

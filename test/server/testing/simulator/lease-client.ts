@@ -1,6 +1,6 @@
 import type { Subscription } from 'rxjs';
-import { invariant } from '../../../../machines/assert.ts';
 import { type KeyValue, rangeOfPrefix } from '../../../../machines/register/values.ts';
+import { invariant } from '../../../../machines/util/assert.ts';
 import { unlessCorrupt } from '../../../../src/core/replica/raft/index.ts';
 import type { Prng } from '../../../../src/core/util/prng.ts';
 import type { StoreResponse } from '../../../../src/server/actors/actor-service.ts';

@@ -1,5 +1,5 @@
-import { invariant } from '../../../../machines/assert.ts';
 import { isQuorum } from '../../../../machines/raft/membership.ts';
+import { invariant } from '../../../../machines/util/assert.ts';
 import type { DirectorySpace } from '../../../../src/core/replica/open-disk.ts';
 import type { NodeOptions } from '../../../../src/core/replica/replica.ts';
 import type { TraceSink } from '../../../../src/core/trace/format.ts';

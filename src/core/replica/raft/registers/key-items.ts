@@ -1,5 +1,5 @@
-import type { Json } from '../../../../../machines/json.ts';
 import type { Bytes, KeyValue } from '../../../../../machines/register/values.ts';
+import type { Json } from '../../../../../machines/util/json.ts';
 import { decodeKey, inlineValueOf, type KeyItem, valueBytesOf, valueIdOf } from '../../../wire/key-item.ts';
 import { estimateSize, type ItemReader } from '../state-items.ts';
 import { readValue } from './value-blocks.ts';

@@ -1,10 +1,10 @@
 import type { Subject } from 'rxjs';
-import { invariant } from '../../../../../machines/assert.ts';
-import { canonical, type Json } from '../../../../../machines/json.ts';
 import type { ErrorOutcome, RegisterOperation, RegisterOutcome } from '../../../../../machines/operations.ts';
-import { fromJson } from '../../../../../machines/parse-json.ts';
 import { linearRegisterMachine } from '../../../../../machines/register/linear.machine.ts';
 import { ABSENT, type KeyState } from '../../../../../machines/register/values.ts';
+import { invariant } from '../../../../../machines/util/assert.ts';
+import { canonical, type Json } from '../../../../../machines/util/json.ts';
+import { fromJson } from '../../../../../machines/util/parse-json.ts';
 import {
   type ActorStep,
   emit,

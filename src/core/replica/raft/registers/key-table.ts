@@ -1,5 +1,5 @@
-import type { Json } from '../../../../../machines/json.ts';
 import type { Bytes } from '../../../../../machines/register/values.ts';
+import type { Json } from '../../../../../machines/util/json.ts';
 import type { Sliced } from '../../../util/sliced.ts';
 import { decodeKey, encodeKey, type KeyItem, valueIdOf } from '../../../wire/key-item.ts';
 import type { ItemReader, StateItems } from '../state-items.ts';

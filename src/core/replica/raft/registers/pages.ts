@@ -1,10 +1,10 @@
-import { invariant } from '../../../../../machines/assert.ts';
 import {
   type Bytes,
   isInRange,
   isSingleKey,
   type KeyRange,
 } from '../../../../../machines/register/values.ts';
+import { invariant } from '../../../../../machines/util/assert.ts';
 import { createCorruptionError } from '../../../storage/storage-error.ts';
 import { fmix32, hash } from '../../../util/hash.ts';
 import type { Sliced } from '../../../util/sliced.ts';

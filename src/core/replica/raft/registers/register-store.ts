@@ -1,7 +1,7 @@
 import type { Subject } from 'rxjs';
-import { lengthOf } from '../../../../../machines/json.ts';
 import type { LinKvCommand, NodeOutcome, Opaque, ReadOperation } from '../../../../../machines/operations.ts';
 import type { OperationKind } from '../../../../../machines/requests/events.ts';
+import { lengthOf } from '../../../../../machines/util/json.ts';
 import type { ActorStep } from '../../../runtime/chart-actor.ts';
 import { StorageError } from '../../../storage/storage-error.ts';
 import type { Sliced } from '../../../util/sliced.ts';

@@ -1,7 +1,7 @@
 import TinyQueue from 'tinyqueue';
-import { invariant } from '../../../../../machines/assert.ts';
-import type { Json } from '../../../../../machines/json.ts';
 import type { Bytes } from '../../../../../machines/register/values.ts';
+import { invariant } from '../../../../../machines/util/assert.ts';
+import type { Json } from '../../../../../machines/util/json.ts';
 import { createCorruptionError } from '../../../storage/storage-error.ts';
 import { costOf, type Sliced } from '../../../util/sliced.ts';
 import { isBytes } from '../../../wire/key-bytes.ts';

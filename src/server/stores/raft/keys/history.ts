@@ -1,5 +1,4 @@
 import TinyQueue from 'tinyqueue';
-import { bisect } from '../../../../../machines/bisect.ts';
 import {
   type Bytes,
   isInRange,
@@ -7,6 +6,7 @@ import {
   type KeyRange,
   type KeyValue,
 } from '../../../../../machines/register/values.ts';
+import { bisect } from '../../../../../machines/util/bisect.ts';
 import { type ItemReader, type StateItems, walkItems } from '../../../../core/replica/raft/index.ts';
 import {
   BOUNDS_ITEM,

@@ -1,8 +1,8 @@
 import type { Subject } from 'rxjs';
-import { invariant } from '../../../../../machines/assert.ts';
 import type { ReadOperation, RegisterOperation } from '../../../../../machines/operations.ts';
 import type { Bytes, KeyRange, KeyState, KeyValue } from '../../../../../machines/register/values.ts';
 import { LEASE_NOT_FOUND } from '../../../../../machines/server/lease.machine.ts';
+import { invariant } from '../../../../../machines/util/assert.ts';
 import type { ItemReader, StateItems } from '../../../../core/replica/raft/index.ts';
 import {
   KeyRegisters,

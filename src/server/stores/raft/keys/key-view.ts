@@ -1,10 +1,10 @@
-import type { Json } from '../../../../../machines/json.ts';
 import {
   type Bytes,
   isSingleKey,
   type KeyRange,
   type KeyValue,
 } from '../../../../../machines/register/values.ts';
+import type { Json } from '../../../../../machines/util/json.ts';
 import type { ItemReader } from '../../../../core/replica/raft/index.ts';
 import {
   type KeyEntry,

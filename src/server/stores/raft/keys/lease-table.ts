@@ -1,5 +1,5 @@
-import { invariant } from '../../../../../machines/assert.ts';
 import { ABSENT, type Bytes, rangeOfPrefix } from '../../../../../machines/register/values.ts';
+import { invariant } from '../../../../../machines/util/assert.ts';
 import type { ItemReader, StateItems } from '../../../../core/replica/raft/index.ts';
 import {
   KeyPages,

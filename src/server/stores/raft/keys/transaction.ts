@@ -1,7 +1,5 @@
 import TinyQueue from 'tinyqueue';
 import { ERROR } from '../../../../../machines/error-codes.ts';
-import { canonical } from '../../../../../machines/json.ts';
-import { fromJson } from '../../../../../machines/parse-json.ts';
 import {
   ABSENT,
   type Bytes,
@@ -14,6 +12,8 @@ import {
   viewOf,
 } from '../../../../../machines/register/values.ts';
 import { LEASE_NOT_FOUND } from '../../../../../machines/server/lease.machine.ts';
+import { canonical } from '../../../../../machines/util/json.ts';
+import { fromJson } from '../../../../../machines/util/parse-json.ts';
 import { estimateSize } from '../../../../core/replica/raft/index.ts';
 import {
   decodeMetadata,

@@ -1,11 +1,11 @@
-import { invariant } from '../../../../../machines/assert.ts';
-import { bisect } from '../../../../../machines/bisect.ts';
 import {
   type Bytes,
   isInRange,
   isSingleKey,
   type KeyRange,
 } from '../../../../../machines/register/values.ts';
+import { invariant } from '../../../../../machines/util/assert.ts';
+import { bisect } from '../../../../../machines/util/bisect.ts';
 import { estimateSize } from '../../../../core/replica/raft/index.ts';
 import { isStorageError } from '../../../../core/storage/storage-error.ts';
 import { costOf, SLICE_BUDGET, type Sliced, Slicer } from '../../../../core/util/sliced.ts';

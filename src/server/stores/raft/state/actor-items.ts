@@ -1,4 +1,4 @@
-import type { JsonText } from '../../../../../machines/json-text.ts';
+import type { JsonText } from '../../../../../machines/util/json-text.ts';
 import type { FrozenItems, ItemReader } from '../../../../core/replica/raft/index.ts';
 import { hash } from '../../../../core/util/hash.ts';
 import { toSortable } from '../../../util/sortable.ts';

@@ -1,4 +1,4 @@
-import { bisect } from '../../../../../machines/bisect.ts';
+import { bisect } from '../../../../../machines/util/bisect.ts';
 import { type StateItems, walkItems } from '../../../../core/replica/raft/index.ts';
 import { SLICE_BUDGET, type Sliced } from '../../../../core/util/sliced.ts';
 import { fromSortable, toSortable } from '../../../util/sortable.ts';

@@ -1,4 +1,4 @@
-import { type JsonText, OMITTED } from '../../../../../machines/json-text.ts';
+import { type JsonText, OMITTED } from '../../../../../machines/util/json-text.ts';
 import type { StateItems } from '../../../../core/replica/raft/index.ts';
 import { createCorruptionError } from '../../../../core/storage/storage-error.ts';
 import type { Sliced } from '../../../../core/util/sliced.ts';

@@ -1,4 +1,4 @@
-import type { Json } from '../../../../../machines/json.ts';
+import type { Json } from '../../../../../machines/util/json.ts';
 import { estimateSize, type StateItems, walkItems } from '../../../../core/replica/raft/index.ts';
 import { costOf, type Sliced } from '../../../../core/util/sliced.ts';
 import { encodeResult } from '../../../wire/idempotency.ts';

@@ -1,5 +1,5 @@
 import { ERROR } from '../../../../../machines/error-codes.ts';
-import type { Json } from '../../../../../machines/json.ts';
+import type { Json } from '../../../../../machines/util/json.ts';
 import { MAX_RESULTS } from '../../../../client/wire/idempotency.ts';
 import {
   type FrozenItems,

@@ -1,9 +1,9 @@
 import type { Subject } from 'rxjs';
-import { invariant } from '../../../../../machines/assert.ts';
 import { ERROR } from '../../../../../machines/error-codes.ts';
-import { type Json, lengthOf } from '../../../../../machines/json.ts';
 import type { QueuedRead } from '../../../../../machines/raft/events.ts';
 import type { OperationKind, Result } from '../../../../../machines/requests/events.ts';
+import { invariant } from '../../../../../machines/util/assert.ts';
+import { type Json, lengthOf } from '../../../../../machines/util/json.ts';
 import {
   applyRecovery,
   CACHE_CHARACTERS,

@@ -1,4 +1,4 @@
-import type { Json } from '../../../../../machines/json.ts';
+import type { Json } from '../../../../../machines/util/json.ts';
 import type { TraceRecord } from '../../../../core/trace/format.ts';
 import type { TracedActor } from '../../../../core/trace/world.ts';
 import { truncated } from '../../../../core/util/format.ts';

@@ -1,5 +1,5 @@
 import { type AnyStateMachine, createMachine } from 'xstate';
-import { fromJson } from '../../../../../machines/parse-json.ts';
+import { fromJson } from '../../../../../machines/util/parse-json.ts';
 import { drawChart } from '../../charts/index.ts';
 
 /** Draws charts that are not ours. In the live view this is a script of its own, because the library for layouts is large. */

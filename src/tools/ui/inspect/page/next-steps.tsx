@@ -1,5 +1,5 @@
 import { useEffect, useState } from 'preact/hooks';
-import { fromJson } from '../../../../../machines/parse-json.ts';
+import { fromJson } from '../../../../../machines/util/parse-json.ts';
 import { CHECK_STEP_MS } from '../../../../core/trace/format.ts';
 import type { EnabledStep, NextSteps, PropertyStatus } from '../../../steps/next-steps.ts';
 import { useMoves } from './frames.tsx';

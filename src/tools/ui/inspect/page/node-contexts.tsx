@@ -1,5 +1,5 @@
 import { useLayoutEffect, useRef } from 'preact/hooks';
-import type { Json } from '../../../../../machines/json.ts';
+import type { Json } from '../../../../../machines/util/json.ts';
 import { countOmitted, pathsBelow } from '../../../../core/trace/bound.ts';
 import { type Edit, isProtocolActor } from '../../../../core/trace/format.ts';
 import type { TracedActor } from '../../../../core/trace/world.ts';

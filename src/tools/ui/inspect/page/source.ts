@@ -1,5 +1,5 @@
 import { catchError, of, repeat, Subject, type Subscription, takeWhile } from 'rxjs';
-import { fromJson } from '../../../../../machines/parse-json.ts';
+import { fromJson } from '../../../../../machines/util/parse-json.ts';
 import { parseHeader, parseRecord } from '../../../../core/trace/reader.ts';
 import { type WorldJson, worldFromJson } from '../../../../core/trace/world.ts';
 import { abortable } from '../../../../core/util/abort.ts';

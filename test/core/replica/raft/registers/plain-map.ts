@@ -1,8 +1,8 @@
 import * as fc from 'fast-check';
 import { expect } from 'vitest';
-import type { Json } from '../../../../../machines/json.ts';
 import type { CasOperation, WriteOperation } from '../../../../../machines/operations.ts';
 import type { Entry } from '../../../../../machines/raft/events.ts';
+import type { Json } from '../../../../../machines/util/json.ts';
 import type { ReplicatedState } from '../../../../../src/core/replica/raft/replicated-state.ts';
 import type { SnapshotReader } from '../../../../../src/core/runtime/ports.ts';
 import { VolatileDisk } from '../../../../../src/core/storage/volatile-disk.ts';

@@ -1,4 +1,4 @@
-import { toJson } from '../../../../../machines/json-text.ts';
+import { toJson } from '../../../../../machines/util/json-text.ts';
 import type { ChildData, DelayedEvents } from '../../../../../src/server/actors/model/record.ts';
 import { joinView } from '../../../../../src/server/actors/model/tagged-json.ts';
 import type { Codec, Refs } from '../../../../../src/server/actors/model/values.ts';

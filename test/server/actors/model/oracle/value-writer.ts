@@ -1,4 +1,4 @@
-import { TYPES_MARK } from '../../../../../machines/json-text.ts';
+import { TYPES_MARK } from '../../../../../machines/util/json-text.ts';
 import { isBinaryKind } from '../../../../../src/client/wire/bytes.ts';
 import { kindOf, Repeats } from '../../../../../src/client/wire/rich-json.ts';
 import { isObject } from '../../../../../src/core/util/containers.ts';

@@ -1,12 +1,12 @@
 import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
-import type { Json } from '../../../../../machines/json.ts';
 import {
   isInRange,
   type KeyContent,
   rangeOfKey,
   rangeOfPrefix,
 } from '../../../../../machines/register/values.ts';
+import type { Json } from '../../../../../machines/util/json.ts';
 import type { PageItem } from '../../../../../src/core/replica/raft/registers/pages.ts';
 import { hashState } from '../../../../../src/core/replica/raft/state-hash.ts';
 import { estimateSize, StateItems } from '../../../../../src/core/replica/raft/state-items.ts';

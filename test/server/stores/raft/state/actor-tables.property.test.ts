@@ -1,7 +1,7 @@
 import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
-import type { Json } from '../../../../../machines/json.ts';
-import type { JsonText } from '../../../../../machines/json-text.ts';
+import type { Json } from '../../../../../machines/util/json.ts';
+import type { JsonText } from '../../../../../machines/util/json-text.ts';
 import { StateItems } from '../../../../../src/core/replica/raft/state-items.ts';
 import { readChangedValue, type SnapshotReader } from '../../../../../src/core/runtime/ports.ts';
 import { runToEnd } from '../../../../../src/core/util/sliced.ts';

@@ -1,6 +1,6 @@
 import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import type { Json } from '../../../../../machines/json.ts';
+import type { Json } from '../../../../../machines/util/json.ts';
 import { nameOfKey } from '../../../../../src/core/replica/raft/registers/key-registers.ts';
 import { RegisterStore } from '../../../../../src/core/replica/raft/registers/register-store.ts';
 import { ReplicatedState } from '../../../../../src/core/replica/raft/replicated-state.ts';

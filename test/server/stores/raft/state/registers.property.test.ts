@@ -1,9 +1,9 @@
 import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { ERROR } from '../../../../../machines/error-codes.ts';
-import type { Json } from '../../../../../machines/json.ts';
 import type { CasOperation } from '../../../../../machines/operations.ts';
 import type { Entry, Origin } from '../../../../../machines/raft/events.ts';
+import type { Json } from '../../../../../machines/util/json.ts';
 import { nameOfKey } from '../../../../../src/core/replica/raft/registers/key-registers.ts';
 import { VolatileDisk } from '../../../../../src/core/storage/volatile-disk.ts';
 import type { ExpireKeysOperation, KeyWriteOperation } from '../../../../../src/server/wire/operations.ts';

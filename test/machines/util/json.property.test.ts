@@ -1,8 +1,8 @@
 import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { canonical, type Json, sameJson } from '../../machines/json.ts';
-import { jsonObject, toJson } from '../../machines/json-text.ts';
-import { fromJson } from '../../machines/parse-json.ts';
+import { canonical, type Json, sameJson } from '../../../machines/util/json.ts';
+import { jsonObject, toJson } from '../../../machines/util/json-text.ts';
+import { fromJson } from '../../../machines/util/parse-json.ts';
 
 // A fixed seed gives the same cases in every run.
 fc.configureGlobal({ seed: 1 });

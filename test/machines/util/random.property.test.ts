@@ -1,6 +1,6 @@
 import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { fraction, nextRandom } from '../../machines/random.ts';
+import { fraction, nextRandom } from '../../../machines/util/random.ts';
 
 // A fixed seed gives the same cases in every run.
 fc.configureGlobal({ seed: 7 });

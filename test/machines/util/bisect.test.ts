@@ -1,6 +1,6 @@
 import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
-import { bisect } from '../../machines/bisect.ts';
+import { bisect } from '../../../machines/util/bisect.ts';
 
 it('finds the first integer that is not below, and asks only about those in the range', async () => {
   const starts = fc.constantFrom(0, 1, 2 ** 31 - 5, 2 ** 40);
