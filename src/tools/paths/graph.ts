@@ -3,7 +3,6 @@ import { lacksId } from '../../core/xstate/actors.ts';
 import { decodeEvent, endedChildOf } from '../../core/xstate/events.ts';
 import { activeStates, type ChartState } from '../../core/xstate/outline.ts';
 import { isStub, listActors, listChildren, toChild } from './children.ts';
-import type { Topic } from './edge-goals.ts';
 import { FieldValues } from './field-values.ts';
 import { omitStamps } from './identity.ts';
 import type { Stepper } from './moment.ts';
@@ -39,7 +38,7 @@ export type Edge = {
   /** The transitions that the event itself selects. Empty if the machine ignores it. */
   readonly selected: readonly NamedTransition[];
   /** Each of these transitions with each active leaf of its source. */
-  readonly moves: readonly Topic[];
+  readonly moves: readonly (readonly [kind: 'transition', name: string, leaf: string])[];
 };
 
 /** The places and steps that a search has found. It may lack the steps from some places, if the search was cut off. */
@@ -119,7 +118,7 @@ export class Graph {
     const moves = selected.flatMap(({ name, source }) =>
       from.leaves
         .filter((leaf) => isWithin(leaf.node, source))
-        .map((leaf): Topic => ['transition', name, leaf.name]),
+        .map((leaf) => ['transition', name, leaf.name] as const),
     );
     const edge = {
       from,
