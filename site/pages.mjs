@@ -45,7 +45,8 @@ function renderSource(file) {
   const path = join(ROOT, file);
   const text = statSync(path).isDirectory() ? readdirSync(path).join('\n') : readFileSync(path, 'utf8');
   const fence = '`````';
-  const code = `${fence}${extname(file).slice(1)}\n${text.trimEnd()}\n${fence}`;
+  const language = extname(file).slice(1).replace('mjs', 'js');
+  const code = `${fence}${language}\n${text.trimEnd()}\n${fence}`;
   return `---\nsearch: false\naside: false\nnext: false\n---\n\n# ${file}\n\n${code}\n`;
 }
 

@@ -22,9 +22,10 @@ function createItem(text, link) {
 /** The sidebar follows docs/README.md, so that the repository and the site share one table of contents. */
 function createSidebar() {
   const [, ...sections] = readPage(toSitePath('docs/README.md')).split(/^## /m);
-  const groups = sections.map((section) => ({
+  const groups = sections.map((section, index) => ({
     text: section.split('\n')[0],
-    collapsed: false,
+    // All paths then fit on one screen. VitePress opens the group of the current page.
+    collapsed: index > 0,
     items: [...section.matchAll(/^- \[(.+?)\]\((.+?)\)/gm)].map(([, text, link]) => createItem(text, link)),
   }));
   const reference = groups.find(({ text }) => text === 'Reference');
@@ -67,8 +68,8 @@ export default defineConfig({
   vite: { build: { chunkSizeWarningLimit: 3000 } },
   themeConfig: {
     nav: [
-      { text: 'Guides', link: '/docs/', activeMatch: '^/docs/(?!charts/|first-protocol)' },
-      { text: 'Tutorial', link: '/docs/first-protocol' },
+      { text: 'Guides', link: '/docs/', activeMatch: '^/docs/(?!charts/|reference/)' },
+      { text: 'Reference', link: '/docs/#reference', activeMatch: '^/docs/reference/' },
       { text: 'Charts', link: '/docs/charts/', activeMatch: '^/docs/charts/' },
       { text: 'CLI', link: '/cli/', activeMatch: '^/cli/' },
       { text: 'API', link: '/api/', activeMatch: '^/api/' },
