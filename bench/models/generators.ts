@@ -4,7 +4,7 @@ import { activeNodes } from '../../src/core/xstate/layout.ts';
 import { execute } from '../../src/tools/model-test/execute.ts';
 import { type ModelStep, testModel } from '../../src/tools/model-test/index.ts';
 import type { AnyHarness } from '../../src/tools/model-test/options.ts';
-import { inModel, Trail } from '../../src/tools/model-test/trail.ts';
+import { inModel, TestPath } from '../../src/tools/model-test/test-path.ts';
 import { pathsOf } from '../../src/tools/paths/index.ts';
 import { createMachineRunner } from '../../src/tools/paths/runner.ts';
 
@@ -74,31 +74,29 @@ type PathStep = ModelStep | string;
 /** The paths run on the engine of `testModel`, so all generators get the same comparisons. */
 async function measurePaths(subject: Subject, generate: () => (readonly PathStep[])[]): Promise<Suite> {
   const beforeMs = readCpuMs();
-  const paths = generate();
+  const generated = generate();
   const cpuMs = readCpuMs() - beforeMs;
   const model = { machine: subject.machine, ...subject.examples };
-  const start = inModel(() => Trail.start({ model, runner: createMachineRunner(model) }, 0));
-  const trails = inModel(() => paths.map((path) => path.reduce(takeIfPossible, start)));
-  const fails = async (bug: string | null, trail: Trail) =>
-    (await execute(toOptions(subject, bug) as AnyHarness, trail)) !== null;
-  const sound: Trail[] = [];
-  for (const trail of trails) if (!(await fails(null, trail))) sound.push(trail);
+  const start = inModel(() => TestPath.start({ model, runner: createMachineRunner(model) }, 0));
+  const paths = inModel(() => generated.map((steps) => steps.reduce(takeIfPossible, start)));
+  const fails = async (bug: string | null, path: TestPath) =>
+    (await execute(toOptions(subject, bug) as AnyHarness, path)) !== null;
+  const sound: TestPath[] = [];
+  for (const path of paths) if (!(await fails(null, path))) sound.push(path);
   const finds = async (bug: string) => {
-    for (const trail of sound) if (await fails(bug, trail)) return true;
+    for (const path of sound) if (await fails(bug, path)) return true;
     return false;
   };
-  const steps = trails.reduce((sum, { length }) => sum + length, 0);
-  return { falseAlarms: trails.length - sound.length, paths: trails.length, steps, cpuMs, finds };
+  const steps = paths.reduce((sum, { length }) => sum + length, 0);
+  return { falseAlarms: paths.length - sound.length, paths: paths.length, steps, cpuMs, finds };
 }
 
 /** xstate/graph knows no time, so another timer may have cancelled a delay or a call of its path. */
-function takeIfPossible(trail: Trail, step: PathStep): Trail {
+function takeIfPossible(path: TestPath, step: PathStep): TestPath {
   if (typeof step !== 'string')
-    return 'actor' in step && !trail.calls.some(({ actor }) => actor === step.actor)
-      ? trail
-      : trail.take(step);
-  const { dueMs, nowMs } = trail.moment;
-  return dueMs.has(step) ? trail.take({ kind: 'wait', waitMs: dueMs.get(step)! - nowMs }) : trail;
+    return 'actor' in step && !path.calls.some(({ actor }) => actor === step.actor) ? path : path.take(step);
+  const { dueMs, nowMs } = path.timed;
+  return dueMs.has(step) ? path.take({ kind: 'wait', waitMs: dueMs.get(step)! - nowMs }) : path;
 }
 
 function listPaths({ machine, examples }: Subject, all: boolean): ModelStep[][] {

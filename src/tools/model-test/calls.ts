@@ -3,7 +3,7 @@ import { counted } from '../../core/util/format.ts';
 import { copyData } from './copy.ts';
 import { describeDifference, findDifference, show } from './difference.ts';
 import { pairUp } from './pairing.ts';
-import type { StartedCall, Trail } from './trail.ts';
+import type { StartedCall, TestPath } from './test-path.ts';
 
 /** The input of a request without a body, which equals any input. */
 export const ANY_INPUT = Symbol('any input');
@@ -62,7 +62,7 @@ export class Calls {
   }
 
   /** Ends the call of a step. @returns a difference, or null */
-  end({ step, ended }: Trail): string | null {
+  end({ step, ended }: TestPath): string | null {
     const key = `${ended!.call} ${ended!.actor}`;
     const call = this.#open.get(key);
     if (call === undefined)

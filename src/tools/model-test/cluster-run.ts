@@ -1,14 +1,14 @@
 import type { AnyEventObject } from 'xstate';
 import { hasTransitionFor, type ProtocolDefinition } from '../../core/maelstrom/protocol/definition.ts';
 import { Prng } from '../../core/util/prng.ts';
-import { attempt } from '../paths/moment.ts';
 import { pendingOf } from '../paths/pending.ts';
 import { toJson } from '../paths/protocol-model.ts';
+import { attempt } from '../paths/timed-visit.ts';
 import { withoutIds } from '../workloads/requests.ts';
 import { createServices, type Service } from '../workloads/services.ts';
 import type { Reply } from '../workloads/workload.ts';
 import type { Client, ClusterClients } from './cluster-clients.ts';
-import { type ModelStep, type Subject, Trail } from './trail.ts';
+import { type ModelStep, type Subject, TestPath } from './test-path.ts';
 
 /**
  * Short random runs of a whole cluster, in which each node and each client chart takes a path. They reach the states that
@@ -27,7 +27,7 @@ export type Cluster = {
 };
 
 /** The paths by their nodes or clients, and what the runs could not do, as entries of `uncovered`. */
-export type ClusterPaths = { readonly trails: Map<string, Trail[]>; readonly leftOut: Set<string> };
+export type ClusterPaths = { readonly paths: Map<string, TestPath[]>; readonly leftOut: Set<string> };
 
 /** The lengths of runs, and their shares of all steps. Some protocols end soon, and others need long to get going. */
 const RUNS = [
@@ -44,27 +44,27 @@ const MAX_TURNS_PER_STEP = 5;
 
 /** @param maxSteps of all nodes and client charts together */
 export function runCluster(cluster: Cluster, maxSteps: number): ClusterPaths {
-  const paths: ClusterPaths = { trails: new Map(), leftOut: new Set() };
+  const found: ClusterPaths = { paths: new Map(), leftOut: new Set() };
   const prng = new Prng(1);
   for (const { length, share } of RUNS)
     for (let left = Math.floor(maxSteps * share); left > 0;) {
-      const run = new ClusterRun(cluster, prng.fork(), Math.min(length, left), paths.leftOut);
+      const run = new ClusterRun(cluster, prng.fork(), Math.min(length, left), found.leftOut);
       const obstacle = attempt(() => run.play());
       if (obstacle)
-        paths.leftOut.add(
+        found.leftOut.add(
           `a run of the cluster beyond a step that the protocol cannot take: ${obstacle.message}`,
         );
-      for (const [name, { trail }] of run.members)
-        if (trail.length > 0) paths.trails.getOrInsert(name, []).push(trail);
+      for (const [name, { path }] of run.members)
+        if (path.length > 0) found.paths.getOrInsert(name, []).push(path);
       left -= Math.max(run.steps, Math.ceil(length / 4));
     }
-  return paths;
+  return found;
 }
 
 type Message = { readonly src: string; readonly dest: string; readonly body: AnyEventObject };
 
 /** A node or a client chart. It takes the wait for `owedMs` only before its next step, or when a timer is due. */
-type Member = { trail: Trail; owedMs: number };
+type Member = { path: TestPath; owedMs: number };
 
 /** A client, and its open request. A chart has its own timeouts. */
 type Caller = {
@@ -137,7 +137,7 @@ class ClusterRun {
   #start(name: string): void {
     const subject = this.#cluster.subjectOf(name);
     if (subject === null) return;
-    this.members.set(name, { trail: Trail.start(subject, 0), owedMs: 0 });
+    this.members.set(name, { path: TestPath.start(subject, 0), owedMs: 0 });
     this.#sendFrom(name);
     this.#setUp(name);
   }
@@ -165,7 +165,7 @@ class ClusterRun {
     if (!chart)
       return void this.#inFlight.push({ src: name, dest: node, body: { ...request, msg_id: caller.msgId } });
     const event = { type: 'operation', request: toJson(request), node };
-    if (chart.trail.allows(event)) this.#take(name, { kind: 'event', event });
+    if (chart.path.allows(event)) this.#take(name, { kind: 'event', event });
     else this.#complete(name, 'no reply');
   }
 
@@ -192,19 +192,19 @@ class ClusterRun {
 
   #receive({ src, dest, body }: Message): void {
     const service = this.#services.get(dest);
-    const { trail } = this.members.get(dest) ?? {};
+    const { path } = this.members.get(dest) ?? {};
     if (service !== undefined)
       this.#inFlight.push({
         src: dest,
         dest: src,
         body: { ...service(src, body), in_reply_to: body.msg_id },
       });
-    else if (trail === undefined) {
+    else if (path === undefined) {
       if (body.in_reply_to === this.#callers.get(dest)?.msgId) this.#complete(dest, body);
     } else if (this.#calls.has(body.in_reply_to)) this.#endCall(dest, body);
     else {
       const event = { ...toJson(body), src };
-      if (hasTransitionFor(trail.subject.model.machine, event.type) && trail.allows(event))
+      if (hasTransitionFor(path.subject.model.machine, event.type) && path.allows(event))
         this.#take(dest, { kind: 'event', event });
     }
   }
@@ -214,7 +214,7 @@ class ClusterRun {
     if (ending === null) return void this.#leftOut.add('the replies to the rpc calls of child machines');
     const isOpen = this.members
       .get(name)!
-      .trail.calls.some(
+      .path.calls.some(
         ({ actor, call, isLate }) => actor === ending.actor && call === ending.call && !isLate,
       );
     const body = toJson(reply);
@@ -229,8 +229,8 @@ class ClusterRun {
 
   /** Lets time pass, at most until the next timer. A clock that stands still now and then keeps equal timeouts apart. */
   #passTime(): void {
-    const leftMsOf = ({ trail: { moment }, owedMs }: Member) =>
-      Math.min(...moment.dueMs.values()) - moment.nowMs - owedMs;
+    const leftMsOf = ({ path: { timed }, owedMs }: Member) =>
+      Math.min(...timed.dueMs.values()) - timed.nowMs - owedMs;
     const deadlinesMs = [...this.#callers.values()].flatMap(({ open }) =>
       open ? [open.endMs - this.#nowMs] : [],
     );
@@ -257,17 +257,17 @@ class ClusterRun {
     this.#catchUp(name);
     if (this.steps >= this.#maxSteps) return;
     const member = this.members.get(name)!;
-    const usual = member.trail.take(step);
+    const usual = member.path.take(step);
     // Otherwise a random choice would go the same way at each node and each time.
     const hasDrawn = usual.visits.some(({ state }) => pendingOf(state).last.draws.length > 0);
-    member.trail = hasDrawn ? member.trail.take({ ...step, seed: 1 + this.#prng.below(MAX_SEED) }) : usual;
+    member.path = hasDrawn ? member.path.take({ ...step, seed: 1 + this.#prng.below(MAX_SEED) }) : usual;
     this.steps += 1;
     this.#sendFrom(name);
   }
 
   /** Sends the messages of a member's last step. */
   #sendFrom(src: string): void {
-    const { visits, calls } = this.members.get(src)!.trail;
+    const { visits, calls } = this.members.get(src)!.path;
     for (const { event, id } of visits.flatMap(({ state }) => pendingOf(state).last.emitted)) {
       const { type, dest, body } = event;
       if (type === 'actorum.complete') {

@@ -8,8 +8,8 @@ import { canRest, isChoice, isIdle, stateName, transitionsOf } from '../paths/na
 import { pendingOf } from '../paths/pending.ts';
 import type { Visit } from '../paths/visit.ts';
 import { describeGoal } from './goal-text.ts';
-import type { Suite } from './tours.ts';
-import type { Trail } from './trail.ts';
+import type { Suite } from './planner.ts';
+import type { TestPath } from './test-path.ts';
 
 /** What a test that has passed has covered. */
 export type ModelTestResult = {
@@ -31,8 +31,8 @@ export type ModelTestResult = {
 };
 
 /** The states and transitions of a chart that some paths have reached, and the others. */
-export function measureCoverage({ machine }: Trail['subject']['model'], ends: readonly Trail[]) {
-  const visits = ends.flatMap((end) => end.list()).flatMap((trail) => trail.visits);
+export function measureCoverage({ machine }: TestPath['subject']['model'], ends: readonly TestPath[]) {
+  const visits = ends.flatMap((end) => end.list()).flatMap((path) => path.visits);
   const snapshots = visits.flatMap(({ state }) => [state, ...pendingOf(state).last.passed]);
   const active = new Set([...new Set(snapshots.flatMap((one) => activeStates(one)))].map(stateName));
   const taken = new Set(visits.flatMap((visit) => visit.taken.map(({ name }) => name)));

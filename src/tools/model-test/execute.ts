@@ -12,8 +12,8 @@ import { createStubs, LocalSession } from './local-session.ts';
 import type { AnyHarness } from './options.ts';
 import { PageSession } from './page-session.ts';
 import { HarnessError, type Mismatch, type PendingTimer, type Session } from './session.ts';
+import type { TestPath } from './test-path.ts';
 import { TestRun } from './test-run.ts';
-import type { Trail } from './trail.ts';
 import { awaitWithin } from './waiting.ts';
 
 /** An error of the test names at most so many steps before it. */
@@ -23,7 +23,7 @@ const MAX_NAMED_STEPS = 8;
  * Takes a path in a new instance of the implementation, and compares it with the machine at the start and after each step.
  * @param run what the paths of a test share. Without it, this path is the whole test
  */
-export async function execute(harness: AnyHarness, last: Trail, run?: TestRun): Promise<Mismatch | null> {
+export async function execute(harness: AnyHarness, last: TestPath, run?: TestRun): Promise<Mismatch | null> {
   if (run === undefined) {
     await using own = new TestRun();
     return await execute(harness, last, own);
@@ -50,7 +50,7 @@ export async function execute(harness: AnyHarness, last: Trail, run?: TestRun): 
   }
 }
 
-function createSession(harness: AnyHarness, last: Trail, run: TestRun, calls: Calls): Session {
+function createSession(harness: AnyHarness, last: TestPath, run: TestRun, calls: Calls): Session {
   const { model } = last.subject;
   const input = copyData(model.inputs?.[last.input]);
   if (harness.browser) return new PageSession(harness, calls, input);
@@ -63,18 +63,18 @@ async function takeStep(
   harness: AnyHarness,
   session: Session,
   calls: Calls,
-  trail: Trail,
+  path: TestPath,
 ): Promise<Mismatch | null> {
-  const expected = computeExpected(harness, trail);
+  const expected = computeExpected(harness, path);
   if (expected.length > 0) expected[0] = await awaitWithin('expected', expected[0]);
   const toMismatch = (text: string) => ({
-    trail,
+    path,
     text,
     causes: session.listCauses?.() ?? [],
     hasHurried: session.hasHurried === true,
   });
   try {
-    const text = (await act(session, calls, trail)) ?? (await compare(session, calls, trail, expected));
+    const text = (await act(session, calls, path)) ?? (await compare(session, calls, path, expected));
     return text === null ? null : toMismatch(text);
   } catch (cause) {
     if (cause instanceof HarnessError) throw cause;
@@ -82,41 +82,44 @@ async function takeStep(
   }
 }
 
-function addSteps(error: HarnessError, trail: Trail): HarnessError {
-  const steps = trail.list().slice(1).map(describeStep);
-  const path = [...(steps.length > MAX_NAMED_STEPS ? ['…'] : []), ...steps.slice(-MAX_NAMED_STEPS)].join(
+function addSteps(error: HarnessError, path: TestPath): HarnessError {
+  const steps = path.list().slice(1).map(describeStep);
+  const text = [...(steps.length > MAX_NAMED_STEPS ? ['…'] : []), ...steps.slice(-MAX_NAMED_STEPS)].join(
     ', ',
   );
   const place =
-    steps.length === 0 ? 'at the start of a path' : `at step ${steps.length} of the path: ${path}`;
+    steps.length === 0 ? 'at the start of a path' : `at step ${steps.length} of the path: ${text}`;
   return new HarnessError(`${error.message}.\nThis happens ${place}.`);
 }
 
 /** The nodes of a protocol are free in their states, so by default only their messages count. */
-function computeExpected({ read, expected }: AnyHarness, { state, outcome, subject }: Trail): [unknown] | [] {
+function computeExpected(
+  { read, expected }: AnyHarness,
+  { state, outcome, subject }: TestPath,
+): [unknown] | [] {
   if (expected) return [expected(state, outcome)];
   return read || !subject.model.peerMessages ? [state.value] : [];
 }
 
-async function act(session: Session, calls: Calls, trail: Trail): Promise<string | null> {
-  const { step, visits, ended } = trail;
+async function act(session: Session, calls: Calls, path: TestPath): Promise<string | null> {
+  const { step, visits, ended } = path;
   await session.supply(visits.flatMap(({ state }) => pendingOf(state).last.draws));
   if (step === null) await session.start();
   if (step?.kind === 'restart') await session.restart!();
   if (step?.kind === 'event') await session.send(copyData(step.event));
-  const difference = ended === undefined ? null : session.enter(() => calls.end(trail));
+  const difference = ended === undefined ? null : session.enter(() => calls.end(path));
   await session.wait(step?.kind === 'wait' ? step.waitMs : 0);
   return difference;
 }
 
-async function compare(session: Session, calls: Calls, trail: Trail, expected: [unknown] | []) {
+async function compare(session: Session, calls: Calls, path: TestPath, expected: [unknown] | []) {
   const shown =
     expected.length === 0 ? null : describeDifference('what they show', expected[0], await session.read());
   const emitted = session.takeEmitted?.();
-  const subject = trail.subject.model.peerMessages ? 'their messages' : 'their emitted events';
+  const subject = path.subject.model.peerMessages ? 'their messages' : 'their emitted events';
   const sent =
-    emitted && describeDifference(subject, sortByReceiver(trail.outcome.emitted), sortByReceiver(emitted));
-  return shown ?? sent ?? calls.match(trail.started);
+    emitted && describeDifference(subject, sortByReceiver(path.outcome.emitted), sortByReceiver(emitted));
+  return shown ?? sent ?? calls.match(path.started);
 }
 
 /** No receiver can see whether a message to another one has left earlier. */
@@ -128,11 +131,11 @@ function sortByReceiver(events: readonly AnyEventObject[]): AnyEventObject[] {
 /** The names that the chart shows, and those of the actors that it spawns on a path. */
 export function listActorNames(
   { machine, outputs, errors }: SearchModel,
-  trails: readonly Trail[],
+  paths: readonly TestPath[],
 ): string[] {
   const invoked = outlineOf(machine).invocations.map(({ name }) => name);
   const named = [setupOf(machine).actors, outputs, errors].flatMap((one) => Object.keys(one ?? {}));
   return [
-    ...new Set([...invoked, ...named, ...trails.flatMap(({ started }) => started.map(({ actor }) => actor))]),
+    ...new Set([...invoked, ...named, ...paths.flatMap(({ started }) => started.map(({ actor }) => actor))]),
   ];
 }

@@ -4,7 +4,7 @@ import { asObject } from '../../core/util/containers.ts';
 import { counted, messageOf } from '../../core/util/format.ts';
 import { findExamples, SIMULATED_FAILURE } from '../paths/events.ts';
 import { toSource } from './source.ts';
-import { type ModelStep, type Subject, Trail } from './trail.ts';
+import { type ModelStep, type Subject, TestPath } from './test-path.ts';
 
 /** The option `steps`: how a failure prints it, and how a test takes it. */
 
@@ -26,14 +26,14 @@ export type GivenStep<M extends AnyStateMachine = AnyStateMachine> = ModelStep<M
 const FIELDS = { event: 'event', result: 'output', failure: 'error' } as const;
 
 /** The examples from which a step takes its data. */
-function listExamples(before: Trail, step: GivenStep): readonly unknown[] {
+function listExamples(before: TestPath, step: GivenStep): readonly unknown[] {
   const { events = [], outputs, errors } = before.subject.model;
   if (!('actor' in step)) return typeof events === 'function' ? [...events(before.state)] : events;
   return findExamples(step.kind === 'result' ? outputs : errors, before.findCall(step).child) ?? [];
 }
 
 /** The lines of the options that repeat a path. */
-export function formatSteps(last: Trail): string[] {
+export function formatSteps(last: TestPath): string[] {
   const { inputs = [], node } = last.subject.model;
   const input = inputs.length > 1 ? toSource(inputs[last.input]) : undefined;
   return [
@@ -44,12 +44,12 @@ export function formatSteps(last: Trail): string[] {
     ...last
       .list()
       .slice(1)
-      .map((trail) => `    ${formatStep(trail)},`),
+      .map((path) => `    ${formatStep(path)},`),
     '  ],',
   ];
 }
 
-function formatStep({ step, previous }: Trail): string {
+function formatStep({ step, previous }: TestPath): string {
   if (step!.kind === 'wait' || step!.kind === 'restart') return toSource(step)!;
   const { [FIELDS[step!.kind]]: data, ...rest } = asObject(step);
   const examples = listExamples(previous!, step!);
@@ -68,14 +68,14 @@ function formatStep({ step, previous }: Trail): string {
 }
 
 /** @returns the end of the path for each input @throws Error if the machine cannot take a step */
-export function takeSteps(subject: Subject, steps: readonly GivenStep[]): Trail[] {
+export function takeSteps(subject: Subject, steps: readonly GivenStep[]): TestPath[] {
   const { inputs = [undefined] } = subject.model;
   const [first] = steps;
-  const take = (trail: Trail, step: GivenStep, index: number) => {
+  const take = (path: TestPath, step: GivenStep, index: number) => {
     try {
-      if (step.kind !== 'input') return trail.take(resolve(trail, step));
+      if (step.kind !== 'input') return path.take(resolve(path, step));
       if (index > 0) throw new RangeError('only the first step can choose an input');
-      return trail;
+      return path;
     } catch (cause) {
       throw new Error(`The machine cannot take step ${index + 1} of \`steps\`: ${messageOf(cause)}`, {
         cause,
@@ -84,21 +84,21 @@ export function takeSteps(subject: Subject, steps: readonly GivenStep[]): Trail[
   };
   const all = [...inputs.keys()];
   const chosen = first?.kind === 'input' ? [pick(all, first.example, 'inputs')] : all;
-  return chosen.map((input) => steps.reduce(take, Trail.start(subject, input)));
+  return chosen.map((input) => steps.reduce(take, TestPath.start(subject, input)));
 }
 
 const OPTIONS = { event: 'events', result: 'outputs', failure: 'errors' } as const;
 
-function resolve(trail: Trail, step: GivenStep): ModelStep {
+function resolve(path: TestPath, step: GivenStep): ModelStep {
   if ('example' in step) {
     const { example, ...rest } = step;
     const kind = step.kind as keyof typeof FIELDS;
-    return { ...rest, [FIELDS[kind]]: pick(listExamples(trail, step), example, OPTIONS[kind]) } as ModelStep;
+    return { ...rest, [FIELDS[kind]]: pick(listExamples(path, step), example, OPTIONS[kind]) } as ModelStep;
   }
   if (step.kind !== 'failure' || !(step.error instanceof Error)) return step;
   // Programs compare errors by their identity, which a printed error lacks.
   const source = toSource(step.error);
-  const examples = source === null ? [] : listExamples(trail, step);
+  const examples = source === null ? [] : listExamples(path, step);
   const twin = examples.includes(step.error) ? step.error : examples.find((one) => toSource(one) === source);
   return { ...step, error: twin ?? step.error };
 }

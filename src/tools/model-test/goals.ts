@@ -13,7 +13,7 @@ import {
   type Topic,
 } from '../paths/edge-goals.ts';
 import { dataText, isPromise, listAbandoned, listFailures, listSuccesses } from '../paths/events.ts';
-import { type Edge, type Graph, type Place, recordOf } from '../paths/graph.ts';
+import { type Edge, type Graph, recordOf, type Vertex } from '../paths/graph.ts';
 import type { SearchModel } from '../paths/model.ts';
 import type { NamedTransition } from '../paths/names.ts';
 import { pendingOf, type StartedChild, timerOf } from '../paths/pending.ts';
@@ -69,18 +69,18 @@ export class GoalTable {
   longestDelayMs = 0;
   readonly #model: SearchModel;
   readonly #kinds = new Map<string, Kind>();
-  readonly #leaves: Set<Place['leaves'][number]>;
+  readonly #leaves: Set<Vertex['leaves'][number]>;
   /** The inputs with which each actor is called, by the actor and the field of its input. */
   readonly #inputs = new Map<string, Set<string>>();
   /** The values from which and to which an event changes a field in any state, by the event and the field. */
   readonly #changes = new Map<string, { readonly from: Set<number>; readonly to: Set<number | undefined> }>();
   readonly #aimCounts = new GoalMap<{ count: number }>();
-  /** For each place, one step for each type of event that it ignores. */
-  readonly #ignored = new Map<Place, Edge[]>();
+  /** For each vertex, one step for each type of event that it ignores. */
+  readonly #ignored = new Map<Vertex, Edge[]>();
 
   constructor(graph: Graph, model: SearchModel) {
     this.#model = model;
-    this.#leaves = new Set(graph.places.flatMap(({ leaves }) => leaves));
+    this.#leaves = new Set(graph.vertices.flatMap(({ leaves }) => leaves));
     for (const { visit } of [...graph.starts.values(), ...graph.edges]) {
       const { timers, children } = pendingOf(visit.state).last;
       this.longestDelayMs = Math.max(this.longestDelayMs, ...timers.map(({ delayMs }) => delayMs));
@@ -114,26 +114,26 @@ export class GoalTable {
 
   #addTaken(aim: Aim): void {
     const { edge } = aim;
-    const { moves, selected, visit, from } = edge;
+    const { topics, selected, visit, from } = edge;
     const transitions = selected.map(toTopic);
     const eventless = visit.taken.filter((one) => !selected.includes(one));
     const [entries, effects] = [listEntries(edge), listEffects(edge)];
-    this.#add('basic', aim, [...eventless.map(toTopic), ...moves], ANY);
+    this.#add('basic', aim, [...eventless.map(toTopic), ...topics], ANY);
     this.#add('basic', aim, transitions, [...entries, ...effects]);
     if (selected.length === 0) this.#addIgnored(aim);
     this.#add('basic', aim, transitions, this.#listExamples(edge));
-    this.#add('targets', aim, moves, entries);
+    this.#add('targets', aim, topics, entries);
     this.#add(
       'targets',
       aim,
       transitions,
       eventless.map(({ name }) => ['followed by', name]),
     );
-    this.#add('fields', aim, moves, effects);
-    this.#add('neighbours', aim, moves, listNeighbours(edge));
-    this.#add('values', aim, moves, listValues(from));
+    this.#add('fields', aim, topics, effects);
+    this.#add('neighbours', aim, topics, listNeighbours(edge));
+    this.#add('values', aim, topics, listValues(from));
     this.#addIgnoredNext(edge);
-    if (moves.length === 0) return;
+    if (topics.length === 0) return;
     this.#addTimers(edge, transitions);
     this.#addCalls(edge, transitions);
     this.#addShown(edge, transitions, effects);
@@ -172,7 +172,7 @@ export class GoalTable {
     );
     if (this.#model.listEmitted === undefined || changed.length === 0) return;
     const aim = this.#aimAt(edge, { shows: true });
-    this.#add('basic', aim, edge.moves, changed);
+    this.#add('basic', aim, edge.topics, changed);
     this.#add('shown examples', aim, transitions, this.#listExamples(edge));
   }
 
@@ -199,7 +199,7 @@ export class GoalTable {
 
   #addTimers(edge: Edge, transitions: readonly Topic[]): void {
     if (this.longestDelayMs === 0) return;
-    const { moves, visit } = edge;
+    const { topics, visit } = edge;
     const started = pendingOf(visit.state).last.timers.map(({ id }) => id);
     const running = listRunningTimers(visit.state);
     const cancelled = listRunningTimers(visit.via!.from.state).filter(
@@ -208,13 +208,13 @@ export class GoalTable {
     const wait = this.#aimAt(edge, { probe: WAIT });
     const each = (kind: 'starts' | 'cancels' | 'beside timer', ids: readonly string[]) =>
       ids.map((id): Condition => [kind, id]);
-    this.#add('basic', wait, moves, each('cancels', cancelled));
+    this.#add('basic', wait, topics, each('cancels', cancelled));
     this.#add('basic', wait, transitions, each('starts', started));
     // A transition without a target leaves all timers alone.
     if (edge.selected.every(({ target }) => target === undefined))
       this.#add('kept timers', wait, transitions, each('beside timer', running));
-    this.#add('waits', wait, moves, ANY);
-    this.#add('waits beside timers', wait, moves, each('beside timer', running));
+    this.#add('waits', wait, topics, ANY);
+    this.#add('waits beside timers', wait, topics, each('beside timer', running));
     const timers = started.map((id): Topic => ['timer', id]);
     this.#add('delays', wait, timers, listValues(edge.to));
     // A timer that checks the state when it fires does harm only if that state is active again.
@@ -249,7 +249,7 @@ export class GoalTable {
   #addLate(edge: Edge, transitions: readonly Topic[], actor: string, kind: 'result' | 'failure'): void {
     const probe = { kind, actor };
     const late: Condition = ['late', actor, kind];
-    this.#add('basic', this.#aimAt(edge, { probe }), edge.moves, [late]);
+    this.#add('basic', this.#aimAt(edge, { probe }), edge.topics, [late]);
     const again = this.#aimAt(edge, {
       until: (next) => recordOf(next).children.some(({ name }) => name === actor),
       probe,
@@ -302,14 +302,14 @@ function toTopic({ name }: NamedTransition): Topic {
   return ['transition', name, null];
 }
 
-function listIgnored({ edges }: Place): Edge[] {
+function listIgnored({ edges }: Vertex): Edge[] {
   const isSent = ({ visit: { via } }: Edge) =>
     timerOf(via!.event) === undefined && endedChildOf(via!.event.type) === undefined;
   const ignored = edges.filter((edge) => edge.selected.length === 0 && isSent(edge));
   return [...Map.groupBy(ignored, ({ cause }) => cause).values()].map(([first]) => first!);
 }
 
-function listValues({ values }: Place): (readonly ['value', string, number])[] {
+function listValues({ values }: Vertex): (readonly ['value', string, number])[] {
   return Object.entries(values)
     .filter(([, value]) => value < MAX_VALUES)
     .map(([field, value]) => ['value', field, value]);

@@ -7,6 +7,6 @@
 export type { ModelTestResult } from './coverage.ts';
 export type { ExampleStep } from './given-steps.ts';
 export type { ModelTestOptions, ProtocolTestOptions, Stubs, TestWorld } from './options.ts';
+export { toursOf } from './planner.ts';
 export { testModel } from './test-model.ts';
-export { toursOf } from './tours.ts';
-export type { ModelStep } from './trail.ts';
+export type { ModelStep } from './test-path.ts';

@@ -12,7 +12,7 @@ import { createMachineRunner, isOpen } from '../paths/runner.ts';
 import { ClusterClients } from './cluster-clients.ts';
 import { type ClusterPaths, runCluster } from './cluster-run.ts';
 import { type AnyHarness, type SplitOptions, toTestModel } from './options.ts';
-import type { Subject, Trail } from './trail.ts';
+import type { Subject, TestPath } from './test-path.ts';
 
 /** Chooses the nodes and clients of a protocol that a test compares, and the paths of each. */
 
@@ -23,7 +23,7 @@ export type Member = {
   /** The limits of its tours, as `planTours` takes them. Null if it has only `runs`. */
   readonly tours: { readonly maxSteps: number | undefined; readonly usualSteps?: number } | null;
   /** Its paths in the runs of a simulated cluster. */
-  readonly runs: readonly Trail[];
+  readonly runs: readonly TestPath[];
   /** Whether the test has added it. It then gets requests that were meant for another node, so its chart may throw. */
   readonly isAdded: boolean;
 };
@@ -92,7 +92,7 @@ export function planProtocolTest({ examples, harness, canSend }: SplitOptions): 
   const subjectOf = (name: string) => (nodes.includes(name) || protocol.client ? describe(name) : null);
   const { maxSteps } = harness;
   const runSteps = isFree ? (maxSteps === undefined ? USUAL_STEPS.runs : Math.floor(maxSteps / 2)) : 0;
-  const { trails, leftOut }: ClusterPaths = runCluster(
+  const { paths, leftOut }: ClusterPaths = runCluster(
     { ...protocol, nodes, restartable, clients, subjectOf },
     runSteps,
   );
@@ -101,10 +101,10 @@ export function planProtocolTest({ examples, harness, canSend }: SplitOptions): 
   const toured = [...new Set([first, ...typical])].filter(isTested);
   const share = maxSteps === undefined ? undefined : Math.floor((maxSteps - runSteps) / toured.length);
   const charts: TestPlan['charts'] = new Map();
-  for (const name of new Set([...toured, ...trails.keys().filter(isTested)])) {
+  for (const name of new Set([...toured, ...paths.keys().filter(isTested)])) {
     const usualSteps = name !== first ? { usualSteps: 0 } : isFree ? { usualSteps: USUAL_STEPS.tours } : {};
     const tours = toured.includes(name) ? { maxSteps: share, ...usualSteps } : null;
-    const member = { ...describe(name), tours, runs: trails.get(name) ?? [], isAdded: name !== first };
+    const member = { ...describe(name), tours, runs: paths.get(name) ?? [], isAdded: name !== first };
     charts.getOrInsert(testsAll ? chartOf(name) : null, []).push(member);
   }
   const untested = node === undefined ? typical.filter((name) => !isTested(name)) : [];

@@ -2,10 +2,10 @@ import { durationText } from '../../core/runtime/introspection/labels.ts';
 import { stateText } from '../../core/runtime/plain-data.ts';
 import { asObject } from '../../core/util/containers.ts';
 import { formatNumber } from '../../core/util/format.ts';
-import { attempt, MAX_TIMERS_PER_WAIT, namesOf } from '../paths/moment.ts';
+import { attempt, MAX_TIMERS_PER_WAIT, namesOf } from '../paths/timed-visit.ts';
 import type { PendingTimer } from './session.ts';
 import { replay } from './shrink.ts';
-import { inModel, type Trail } from './trail.ts';
+import { inModel, type TestPath } from './test-path.ts';
 
 /** An interval may count its ticks, so a path waits for its first tick, and then for this one. */
 const LAST_TICK = 100;
@@ -15,7 +15,7 @@ const MIN_LATER_STEPS = 50;
 const MAX_TICKS = 700_000;
 
 type Sighting = {
-  readonly trail: Trail;
+  readonly path: TestPath;
   readonly timer: PendingTimer;
   readonly isBasic: boolean;
   /** All timers that are pending after the step. */
@@ -23,8 +23,8 @@ type Sighting = {
 };
 
 /** Whether the wait for a timer is cheap, even if each pending timer turns out to repeat. */
-function isShort({ trail, timer, pending }: Sighting): boolean {
-  return countTicks(pending, timer.dueMs - trail.moment.nowMs) <= MAX_TIMERS_PER_WAIT;
+function isShort({ path, timer, pending }: Sighting): boolean {
+  return countTicks(pending, timer.dueMs - path.timed.nowMs) <= MAX_TIMERS_PER_WAIT;
 }
 
 /** How often the fastest of some repeating timers fires during a wait. */
@@ -49,13 +49,13 @@ export class OwnTimers {
   #ticksLeft = MAX_TICKS;
 
   /** Notes the timers that are pending after a step, and those that were before it. */
-  note(trail: Trail, timers: readonly PendingTimer[], before: readonly PendingTimer[]): void {
-    const { dueMs, nowMs } = trail.moment;
+  note(path: TestPath, timers: readonly PendingTimer[], before: readonly PendingTimer[]): void {
+    const { dueMs, nowMs } = path.timed;
     for (const [key, ms] of this.#latest.splice(0))
-      if (trail.step?.kind === 'wait' && ms === nowMs) this.#sightings.set(key, null);
+      if (path.step?.kind === 'wait' && ms === nowMs) this.#sightings.set(key, null);
     const own = timers.filter((timer) => !dueMs.values().some((ms) => ms === timer.dueMs));
     if (own.length === 0) return;
-    const state = JSON.stringify(trail.state.value);
+    const state = JSON.stringify(path.state.value);
     for (const timer of own) {
       const isSame = (old: PendingTimer) =>
         old.delayMs === timer.delayMs && (old.dueMs === timer.dueMs || (old.repeats && timer.repeats));
@@ -66,13 +66,13 @@ export class OwnTimers {
       if (!isBasic && this.#countTicks(timers, timer.dueMs) > MAX_TIMERS_PER_WAIT) continue;
       // Jitter gives one timer many delays.
       const key = `${state} ${Math.round(2 * Math.log2(timer.delayMs))}`;
-      const basicKey = `${key} ${trail.visits.map(namesOf).join() || asObject(asObject(trail.step).event).type}`;
+      const basicKey = `${key} ${path.visits.map(namesOf).join() || asObject(asObject(path.step).event).type}`;
       if (!timer.repeats)
         for (const one of isNew ? [key, basicKey] : [key]) this.#latest.push([one, timer.dueMs]);
       for (const one of isBasic ? [key, basicKey] : [key]) {
         const known = this.#sightings.get(one);
-        if (known === undefined || (known !== null && trail.length < known.trail.length))
-          this.#sightings.set(one, { trail, timer, isBasic: one !== key, pending: timers });
+        if (known === undefined || (known !== null && path.length < known.path.length))
+          this.#sightings.set(one, { path, timer, isBasic: one !== key, pending: timers });
       }
     }
   }
@@ -80,10 +80,10 @@ export class OwnTimers {
   /**
    * Yields the paths that wait for these timers. The caller takes each before the next, which may show further timers.
    */
-  *listPaths(planned: readonly Trail[]): Generator<Trail> {
+  *listPaths(planned: readonly TestPath[]): Generator<TestPath> {
     this.#areAllPlannedTaken = true;
     for (const end of planned) yield* this.#insertWaits(end);
-    const taken = new Map<Trail, Set<number>>();
+    const taken = new Map<TestPath, Set<number>>();
     let left = Math.max(
       MIN_LATER_STEPS,
       planned.reduce((sum, { length }) => sum + length, 0),
@@ -94,9 +94,9 @@ export class OwnTimers {
       for (const [key, sighting] of this.#sightings) {
         if (sighting === null || rankOf(sighting) !== rank) continue;
         this.#sightings.set(key, null);
-        const { trail, timer, isBasic } = sighting;
-        const times = taken.getOrInsert(trail, new Set());
-        if (times.has(timer.dueMs) || (!isBasic && trail.length >= left)) continue;
+        const { path, timer, isBasic } = sighting;
+        const times = taken.getOrInsert(path, new Set());
+        if (times.has(timer.dueMs) || (!isBasic && path.length >= left)) continue;
         times.add(timer.dueMs);
         const end = this.#waitFor(sighting);
         if (end === null) continue;
@@ -106,23 +106,23 @@ export class OwnTimers {
   }
 
   /** Repeats a planned path with a wait for each timer that it starts. A path for each would repeat its beginning. */
-  #insertWaits(end: Trail): Trail[] {
+  #insertWaits(end: TestPath): TestPath[] {
     const open = [...this.#sightings.values()].filter(
       (one) => one?.isBasic && !one.timer.repeats && isShort(one),
     );
-    const byTrail = Map.groupBy(open, (one) => one!.trail);
-    const trails = end.list();
-    const waitsOf = (trail: Trail) => {
-      const { nowMs, dueMs } = trail.moment;
-      const timeMs = byTrail.get(trail)?.[0]?.timer.dueMs;
+    const byPath = Map.groupBy(open, (one) => one!.path);
+    const paths = end.list();
+    const waitsOf = (path: TestPath) => {
+      const { nowMs, dueMs } = path.timed;
+      const timeMs = byPath.get(path)?.[0]?.timer.dueMs;
       // A timer of the machine would change the course of the path.
       if (timeMs === undefined || dueMs.values().some((ms) => ms <= timeMs)) return [];
-      return [{ step: { kind: 'wait', waitMs: timeMs - nowMs } as const, ended: undefined, previous: trail }];
+      return [{ step: { kind: 'wait', waitMs: timeMs - nowMs } as const, ended: undefined, previous: path }];
     };
-    const waiting = trails.filter((trail) => waitsOf(trail).length > 0);
+    const waiting = paths.filter((path) => waitsOf(path).length > 0);
     if (waiting.length < 2) return [];
-    const steps = trails.slice(0, waiting.at(-1)!.length + 1).flatMap((trail) => [trail, ...waitsOf(trail)]);
-    return [inModel(() => replay([trails[0]!, steps.slice(1)]))];
+    const steps = paths.slice(0, waiting.at(-1)!.length + 1).flatMap((path) => [path, ...waitsOf(path)]);
+    return [inModel(() => replay([paths[0]!, steps.slice(1)]))];
   }
 
   #countTicks(pending: readonly PendingTimer[], waitMs: number): number {
@@ -132,27 +132,27 @@ export class OwnTimers {
     );
   }
 
-  #waitFor({ trail, timer: { dueMs, delayMs, repeats }, isBasic, pending }: Sighting): Trail | null {
+  #waitFor({ path, timer: { dueMs, delayMs, repeats }, isBasic, pending }: Sighting): TestPath | null {
     const skip = (reason: string) => {
-      const state = stateText(trail.state.value) || 'its only state';
+      const state = stateText(path.state.value) || 'its only state';
       if (isBasic)
         this.uncovered.add(
           `the implementation's timer of ${durationText(delayMs)} in ${state}, because ${reason}`,
         );
       return null;
     };
-    const [firstMs, lastMs] = [dueMs - trail.moment.nowMs, (LAST_TICK - 1) * delayMs];
+    const [firstMs, lastMs] = [dueMs - path.timed.nowMs, (LAST_TICK - 1) * delayMs];
     const ticks = this.#countTicks(pending, firstMs);
     const isLong = ticks > MAX_TIMERS_PER_WAIT;
     if (isLong && (!isBasic || ticks > this.#ticksLeft))
       return skip(`its repeating timers would fire ${formatNumber(Math.round(ticks))} times during the wait`);
     const hasLastTick = repeats && isBasic && this.#countTicks(pending, lastMs) <= MAX_TIMERS_PER_WAIT;
-    let end = trail;
+    let end = path;
     const obstacle = attempt(() => {
       for (const waitMs of hasLastTick ? [firstMs, lastMs] : [firstMs])
         end = inModel(() => end.take({ kind: 'wait', waitMs }));
     });
-    if (end === trail) return skip(`the machine cannot wait for it: ${obstacle?.message}`);
+    if (end === path) return skip(`the machine cannot wait for it: ${obstacle?.message}`);
     if (isLong) this.#ticksLeft -= ticks;
     return end;
   }

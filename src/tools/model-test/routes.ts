@@ -1,24 +1,24 @@
-import { type Edge, type Place, recordOf } from '../paths/graph.ts';
+import { type Edge, recordOf, type Vertex } from '../paths/graph.ts';
 import { timerOf } from '../paths/pending.ts';
 import { listMessages } from '../paths/protocol-model.ts';
 
 /** Breadth-first searches in the graph of a machine. A route is a list of edges. */
 
-/** The search for a difference between two places ends after so many pairs of places. */
+/** The search for a difference between two vertices ends after so many pairs of vertices. */
 const MAX_PAIRS = 100;
 
 /** @param rank says which of two equally near edges is better. A route takes no edge whose rank is null */
 export function findRoute(
-  origins: readonly Place[],
+  origins: readonly Vertex[],
   isEnd: (edge: Edge) => boolean,
   rank: (edge: Edge) => number | null = () => 0,
 ): Edge[] | null {
-  const ways = new Map<Place, Edge | null>(origins.map((place) => [place, null]));
+  const ways = new Map<Vertex, Edge | null>(origins.map((vertex) => [vertex, null]));
   for (let level = origins; level.length > 0;) {
-    const next = new Map<Place, Edge>();
+    const next = new Map<Vertex, Edge>();
     let best: Edge | undefined;
-    for (const place of level)
-      for (const edge of place.edges) {
+    for (const vertex of level)
+      for (const edge of vertex.edges) {
         const gain = rank(edge);
         if (gain === null) continue;
         if (isEnd(edge) && (best === undefined || gain > rank(best)!)) best = edge;
@@ -30,7 +30,7 @@ export function findRoute(
       for (let edge: Edge | null = best; edge !== null; edge = ways.get(edge.from)!) route.push(edge);
       return route.reverse();
     }
-    for (const [place, edge] of next) ways.set(place, edge);
+    for (const [vertex, edge] of next) ways.set(vertex, edge);
     level = [...next.keys()];
   }
   return null;
@@ -45,7 +45,7 @@ export function findShowingRoute({ from, to }: Edge): Edge[] | null {
   for (const { without, within, route } of pairs)
     for (const edge of within.edges) {
       const twin = without.edges.find(({ label }) => label === edge.label);
-      // A timer may run in only one of the places. Any other edge is missing because the search was cut off.
+      // A timer may run in only one of the vertices. Any other edge is missing because the search was cut off.
       if (twin === undefined && timerOf(edge.visit.via!.event) === undefined) continue;
       if (messagesOf(edge) !== (twin ? messagesOf(twin) : '[]')) return [...route, edge];
       const next = { without: twin?.to ?? without, within: edge.to, route: [...route, edge] };

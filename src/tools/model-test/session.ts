@@ -1,6 +1,6 @@
 import type { AnyEventObject } from 'xstate';
 import type { Draw } from '../paths/clock.ts';
-import type { Trail } from './trail.ts';
+import type { TestPath } from './test-path.ts';
 
 /** A timer of the implementation. Its due time counts from the start of the path. */
 export type PendingTimer = { readonly dueMs: number; readonly delayMs: number; readonly repeats: boolean };
@@ -30,7 +30,7 @@ export type Session = {
 
 /** The first step after which an implementation differs from its machine. */
 export type Mismatch = {
-  readonly trail: Trail;
+  readonly path: TestPath;
   readonly text: string;
   /** What the implementation has thrown. */
   readonly cause?: unknown;

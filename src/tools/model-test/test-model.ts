@@ -29,11 +29,11 @@ import {
   splitOptions,
   toTestModel,
 } from './options.ts';
+import { planTours, type Suite } from './planner.ts';
 import type { Mismatch } from './session.ts';
 import { replay, shrink } from './shrink.ts';
+import { inModel, type TestPath } from './test-path.ts';
 import { TestRun } from './test-run.ts';
-import { planTours, type Suite } from './tours.ts';
-import { inModel, type Trail } from './trail.ts';
 
 /** The real time for shortening a failure. Test runners end a test after 5 s by default, but a page needs more anyway. */
 const SHRINK_MS = { local: 2000, page: 30_000 };
@@ -88,17 +88,17 @@ async function testSteps(
   steps: readonly GivenStep[],
 ): Promise<ModelTestResult> {
   await using run = new TestRun();
-  const trails = inModel(() => takeSteps({ model, runner: createMachineRunner(model) }, steps));
-  checkRoutes(harness, model, trails);
-  const take = (trail: Trail) => execute(harness, trail, run);
-  for (let index = 0; index < trails.length; index += 1) {
-    const mismatch = await take(trails[index]!);
+  const paths = inModel(() => takeSteps({ model, runner: createMachineRunner(model) }, steps));
+  checkRoutes(harness, model, paths);
+  const take = (path: TestPath) => execute(harness, path, run);
+  for (let index = 0; index < paths.length; index += 1) {
+    const mismatch = await take(paths[index]!);
     if (mismatch === null) continue;
     if (!(await run.adaptTo(mismatch, take))) throw toError(mismatch, [], true);
     // All paths must pass in the new mode.
     index = -1;
   }
-  const { result, summary } = measureCoverage(model, trails);
+  const { result, summary } = measureCoverage(model, paths);
   const events = steps.flatMap((step) => ('event' in step ? [step.event] : []));
   const report = [
     summary,
@@ -117,8 +117,8 @@ async function testChart(members: readonly Member[]): Promise<ModelTestResult> {
   for (const member of members) tested.push(await testMember(member));
   const { model } = members[0]!;
   const { exploration, gaps } = tested[0]!.planned!;
-  const trails = tested.flatMap((one) => one.trails);
-  const { result, unreached, untaken, summary, guards } = measureCoverage(model, trails);
+  const paths = tested.flatMap((one) => one.paths);
+  const { result, unreached, untaken, summary, guards } = measureCoverage(model, paths);
   const report = [
     summary,
     guards,
@@ -138,12 +138,12 @@ async function testMember(member: Member) {
   const { model, harness, tours, runs } = member;
   const planned = tours && planMember(member, tours);
   const search = planned?.exploration.real;
-  const paths = [...(planned?.suite.trails ?? []), ...runs];
-  checkRoutes(harness, model, paths);
-  checkExpected(harness, paths);
+  const ends = [...(planned?.suite.paths ?? []), ...runs];
+  checkRoutes(harness, model, ends);
+  checkExpected(harness, ends);
   await using run = new TestRun();
   const excused = new Set<string>();
-  const trails = await takePaths(harness, run, paths, planned, excused);
+  const paths = await takePaths(harness, run, ends, planned, excused);
   const missed = planned && listMissedGoals(planned.suite, harness.maxSteps ?? tours.maxSteps);
   const isUnchecked =
     model.invariants !== undefined && search && (search.isCutOff || search.missing.size > 0);
@@ -160,7 +160,7 @@ async function testMember(member: Member) {
       : `The implementation throws on answers to messages that it has not sent, which is no failure: ${[...excused].join('; ')}`,
     ...run.describeTimers(harness.stop !== undefined),
   ];
-  return { planned, trails, uncovered, notes };
+  return { planned, paths, uncovered, notes };
 }
 
 type Planned = { readonly exploration: Exploration; readonly gaps: Gaps; readonly suite: Suite };
@@ -178,7 +178,7 @@ function planMember(
   const failures = listFailures(exploration).filter(({ step }) => !isAdded || 'state' in step);
   const isBroken = failures.length + exploration.mutated.length > 0;
   const suite = isBroken ? undefined : inModel(() => planTours(real, maxSteps, usualSteps));
-  if (suite !== undefined && suite.trails.length > 0) return { exploration, gaps, suite };
+  if (suite !== undefined && suite.paths.length > 0) return { exploration, gaps, suite };
   const [failure] = real.failures.values();
   const report = inModel(() =>
     formatReport(exploration, { ...gaps, states: [], untaken: [], cutOff: null, lastCutOff: null }),
@@ -195,20 +195,20 @@ function planMember(
 async function takePaths(
   harness: AnyHarness,
   run: TestRun,
-  paths: readonly Trail[],
+  ends: readonly TestPath[],
   planned: Planned | null,
   excused: Set<string>,
-): Promise<Trail[]> {
-  const take = (trail: Trail) => executePossible(harness, trail, run, excused);
-  const taken: Trail[] = [];
-  for (const trails of [paths, run.ownTimers.listPaths(paths)])
-    for (const trail of trails) {
-      taken.push(trail);
-      const first = await take(trail);
+): Promise<TestPath[]> {
+  const take = (path: TestPath) => executePossible(harness, path, run, excused);
+  const taken: TestPath[] = [];
+  for (const paths of [ends, run.ownTimers.listPaths(ends)])
+    for (const path of paths) {
+      taken.push(path);
+      const first = await take(path);
       if (first === null) continue;
       const maxMs = SHRINK_MS[harness.browser ? 'page' : 'local'];
       const { mismatch, isComplete } = await shrink(first, planned?.suite.graph ?? null, take, maxMs);
-      if (await run.adaptTo(mismatch, take)) return takePaths(harness, run, paths, planned, excused);
+      if (await run.adaptTo(mismatch, take)) return takePaths(harness, run, ends, planned, excused);
       const hints = planned ? listHints(planned.exploration.real, mismatch) : [];
       const unfinished = isComplete
         ? []
@@ -221,29 +221,29 @@ async function takePaths(
 /** Like `execute`, but a path goes on without a message that no cluster sends at that point, if the node throws on it. */
 async function executePossible(
   harness: AnyHarness,
-  given: Trail,
+  given: TestPath,
   run: TestRun,
   excused: Set<string>,
 ): Promise<Mismatch | null> {
-  for (let trail = given; ;) {
-    const mismatch = await execute(harness, trail, run);
-    const unasked = mismatch !== null && 'cause' in mismatch ? findUnasked(mismatch.trail) : undefined;
+  for (let path = given; ;) {
+    const mismatch = await execute(harness, path, run);
+    const unasked = mismatch !== null && 'cause' in mismatch ? findUnasked(mismatch.path) : undefined;
     if (unasked === undefined) return mismatch;
     excused.add(
       `${(unasked.step as { event: { type: string } }).event.type} (${messageOf(mismatch!.cause)})`,
     );
-    const rest = trail.list().slice(unasked.length + 1);
-    trail = inModel(() => replay([unasked.previous!, rest]));
+    const rest = path.list().slice(unasked.length + 1);
+    path = inModel(() => replay([unasked.previous!, rest]));
   }
 }
 
 /** The last step of a path whose message answers one that the node has not sent. */
-function findUnasked(last: Trail): Trail | undefined {
+function findUnasked(last: TestPath): TestPath | undefined {
   const { peerMessages } = last.subject.model;
-  const trails = last.list();
-  return trails.findLast(({ step, length }) => {
+  const paths = last.list();
+  return paths.findLast(({ step, length }) => {
     const requests = (step?.kind === 'event' && peerMessages?.get(step.event)) || [];
-    const sent = trails.slice(0, length).flatMap(({ outcome }) => outcome.emitted);
+    const sent = paths.slice(0, length).flatMap(({ outcome }) => outcome.emitted);
     return (
       requests.length > 0 && !requests.some((request) => sent.some((one) => isDeepStrictEqual(one, request)))
     );
@@ -254,7 +254,7 @@ function findUnasked(last: Trail): Trail | undefined {
 function listHints({ missing }: Search, mismatch: Mismatch): string[] {
   if (!('cause' in mismatch)) return [];
   return [
-    ...(mismatch.trail.step?.kind === 'event'
+    ...(mismatch.path.step?.kind === 'event'
       ? [
           'If a test cannot send this event here, because it is internal or its button is disabled, say so with `canSend`.',
         ]
@@ -273,11 +273,15 @@ function toError(mismatch: Mismatch, notes: readonly string[], isGiven: boolean)
 }
 
 /** @throws TypeError if `routes` names an actor that the machine lacks, or lacks a promise that the paths call */
-function checkRoutes({ browser, routes = {} }: AnyHarness, model: SearchModel, ends: readonly Trail[]): void {
+function checkRoutes(
+  { browser, routes = {} }: AnyHarness,
+  model: SearchModel,
+  ends: readonly TestPath[],
+): void {
   if (browser === undefined) return;
-  const trails = ends.flatMap((end) => end.list());
-  checkKnown('routes names the unknown actor', routes, listActorNames(model, trails), 'the machine has');
-  const lacking = trails
+  const paths = ends.flatMap((end) => end.list());
+  checkKnown('routes names the unknown actor', routes, listActorNames(model, paths), 'the machine has');
+  const lacking = paths
     .flatMap(({ started }) => started)
     .find(({ actor, isPromise }) => isPromise && !Object.hasOwn(routes, actor));
   if (lacking !== undefined)
@@ -287,8 +291,8 @@ function checkRoutes({ browser, routes = {} }: AnyHarness, model: SearchModel, e
 }
 
 /** A function without `return` would agree with a `read` that has the same mistake. */
-function checkExpected({ expected }: AnyHarness, ends: readonly Trail[]): void {
-  const isEmpty = (end: Trail) =>
+function checkExpected({ expected }: AnyHarness, ends: readonly TestPath[]): void {
+  const isEmpty = (end: TestPath) =>
     end.list().every(({ state, outcome }) => expected!(state, outcome) === undefined);
   if (expected && ends.every(isEmpty))
     throw new TypeError('`expected` returns undefined in every state; return what `read` must equal');

@@ -2,7 +2,7 @@ import { Leftovers } from './leftovers.ts';
 import { OwnTimers } from './own-timers.ts';
 import { RealWork } from './real-work.ts';
 import type { Mismatch } from './session.ts';
-import type { Trail } from './trail.ts';
+import type { TestPath } from './test-path.ts';
 
 /** What one test has learnt about its implementation, and what its paths have left. */
 export class TestRun {
@@ -30,12 +30,12 @@ export class TestRun {
    * what a promise waits for, or whose a timer is, and these modes would make other tests slow or wrong.
    */
   async adaptTo(
-    { trail, hasHurried }: Mismatch,
-    execute: (trail: Trail) => Promise<Mismatch | null>,
+    { path, hasHurried }: Mismatch,
+    execute: (path: TestPath) => Promise<Mismatch | null>,
   ): Promise<boolean> {
     const { leftovers, isSendSlow } = this;
     const passes = async () => {
-      const hasPassed = (await execute(trail)) === null;
+      const hasPassed = (await execute(path)) === null;
       if (hasPassed) this.ownTimers = new OwnTimers();
       return hasPassed;
     };

@@ -3,7 +3,7 @@ import { enterAsync, type Source, type TimerTraits } from '../../core/platform/w
 import { formatNumber } from '../../core/util/format.ts';
 import { Prng } from '../../core/util/prng.ts';
 import { type Draw, START_DATE_MS } from '../paths/clock.ts';
-import { MAX_TIMERS_PER_WAIT } from '../paths/moment.ts';
+import { MAX_TIMERS_PER_WAIT } from '../paths/timed-visit.ts';
 import { toWholeMs } from '../paths/timers.ts';
 import { type OpenWorld, openWorld } from './async-world.ts';
 import { installPathWorld, type PathWorld } from './path-world.ts';

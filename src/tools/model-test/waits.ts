@@ -1,32 +1,30 @@
-import { attempt, ImpossibleStep } from '../paths/moment.ts';
-import type { Position } from './position.ts';
-import type { Trail } from './trail.ts';
+import { attempt, ImpossibleStep } from '../paths/timed-visit.ts';
+import type { TestPath } from './test-path.ts';
+import type { Tour } from './tour.ts';
 
 /** The waits that show whether an implementation starts and cancels its timers as the machine does. */
 
 /** The end of a plan. If it had to end early, it has the reason, and the timers for which it has not waited. */
 export type Progress = {
-  readonly end: Position;
+  readonly end: Tour;
   readonly obstacle?: ImpossibleStep;
   readonly missedTimers?: readonly string[];
 };
 
 /** Waits for half of the time until the next timer. */
-export function letTimePass(position: Position): Position {
-  const { nowMs, dueMs } = position.trail.moment;
-  return dueMs.size === 0
-    ? position
-    : position.waitUntil(Math.floor((nowMs + Math.min(...dueMs.values())) / 2));
+export function letTimePass(tour: Tour): Tour {
+  const { nowMs, dueMs } = tour.path.timed;
+  return dueMs.size === 0 ? tour : tour.waitUntil(Math.floor((nowMs + Math.min(...dueMs.values())) / 2));
 }
 
 /**
  * Waits for each timer that a step has cancelled, until just before and just after each that is new, and for those that
  * go on. If there is none, it waits for one that should not exist.
  */
-export function awaitTimers(before: Trail, after: Trail, from: Position, longestDelayMs: number): Progress {
-  const { nowMs, dueMs: running } = from.trail.moment;
-  const earlier = before.moment.dueMs;
-  const cancelled = [...earlier].filter(([id, ms]) => after.moment.dueMs.get(id) !== ms);
+export function awaitTimers(before: TestPath, after: TestPath, from: Tour, longestDelayMs: number): Progress {
+  const { nowMs, dueMs: running } = from.path.timed;
+  const earlier = before.timed.dueMs;
+  const cancelled = [...earlier].filter(([id, ms]) => after.timed.dueMs.get(id) !== ms);
   const others = [...running].flatMap(([id, ms]) =>
     (earlier.get(id) === ms ? [ms] : [ms - 1, ms]).map((timeMs) => [id, timeMs] as const),
   );

@@ -7,9 +7,9 @@ import { dataText, isExample, listUnusedExamples } from './events.ts';
 import type { Exploration } from './exploration.ts';
 import { listWaits, nameOf, type PathPlan } from './found-path.ts';
 import type { Gaps } from './gaps.ts';
-import { MAX_TIMERS_PER_WAIT } from './moment.ts';
 import { isOpen } from './runner.ts';
 import { type Failure, hasPeerMessage, MAX_TIMERS_PER_EVENT, type Search } from './search.ts';
+import { MAX_TIMERS_PER_WAIT } from './timed-visit.ts';
 
 /** Explains what the searches have found or missed, and which options would help. */
 
@@ -138,7 +138,7 @@ function formatMissing(search: Search): string[] {
   const { model, missing } = search;
   const excused = [...search.excused.values()].filter(({ step }) => !hasPeerMessage(model, step));
   if (missing.size === 0) return [];
-  const lines = [...missing].map(([data, move]) => `${data}, after: ${nameOf(model, move)}`);
+  const lines = [...missing].map(([data, step]) => `${data}, after: ${nameOf(model, step)}`);
   const heading = model.invariants
     ? 'The invariants cannot be checked in every state, because the machine reads data that no example gives:'
     : 'The machine reads data that no example gives. With examples, more paths are real:';

@@ -94,5 +94,5 @@ export function listNeighbours({ from }: Edge): Condition[] {
 
 /** The goals of `pathsOf` for a step that takes a transition. */
 export function listPathGoals(edge: Edge): GoalId[] {
-  return combine(edge.moves, [...ANY, ...listEntries(edge), ...listEffects(edge), ...listNeighbours(edge)]);
+  return combine(edge.topics, [...ANY, ...listEntries(edge), ...listEffects(edge), ...listNeighbours(edge)]);
 }

@@ -58,7 +58,7 @@ export function searchMachine(model: SearchModel): Search {
   if (!model.invariants || !maxValues || merged.failures.size > 0) return merged;
   const exact = searchTwice(unbounded);
   for (const [key, failure] of exact.failures) merged.failures.set(key, failure);
-  for (const [data, move] of exact.missing) merged.missing.set(data, move);
+  for (const [data, step] of exact.missing) merged.missing.set(data, step);
   return merged;
 }
 
@@ -116,12 +116,12 @@ function selectRealPaths(search: Search): Visit[] {
 function listVariants(search: Search): Visit[] {
   const reached = new GoalMap<true>();
   return new Graph(search).edges.flatMap((edge) => {
-    if (edge.moves.length === 0) return [];
+    if (edge.topics.length === 0) return [];
     const goals = listPathGoals(edge).filter((goal) => !reached.get(goal));
     if (goals.length === 0 || !hasExactTimes(edge.visit)) return [];
     for (const goal of goals) reached.getOrInsertComputed(goal, () => true);
-    const isNewMove = goals.some(([, [condition]]) => condition === 'any');
-    const ends = (isNewMove ? [true, false] : [false])
+    const isNewTopic = goals.some(([, [condition]]) => condition === 'any');
+    const ends = (isNewTopic ? [true, false] : [false])
       .values()
       .map((waits) => search.endPath(edge.visit, waits));
     return ends.find(hasExactTimes) ?? [];

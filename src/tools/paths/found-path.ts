@@ -4,7 +4,6 @@ import { decodeEvent, endedChildOf, isInternal } from '../../core/xstate/events.
 import { formatTime } from './clock.ts';
 import { dataText, eventName, isHandledIn } from './events.ts';
 import type { AnyModel } from './model.ts';
-import { retime } from './moment.ts';
 import { pendingOf, timerOf, withTime } from './pending.ts';
 import { type Assumption, createMachineRunner, isRecorded, occasionOf, type Runner } from './runner.ts';
 import { schedule } from './schedule.ts';
@@ -19,7 +18,8 @@ import {
   type RealStep,
 } from './steps.ts';
 import { makeUnique } from './suite.ts';
-import { listMoves, type Move, type Visit } from './visit.ts';
+import { retime } from './timed-visit.ts';
+import { listStepsTo, type Step, type Visit } from './visit.ts';
 
 /** The input and the events of one run, as XState gets them. */
 export type Path<M extends AnyStateMachine> = {
@@ -76,7 +76,7 @@ const TIMER_ORDER: Assumption = { guard: 'the timers fire in this order', transi
 
 /** Whether a clock can fire the timers of a path in its order. */
 export function hasExactTimes(last: Visit): boolean {
-  const visits = listMoves(last);
+  const visits = listStepsTo(last);
   return (
     visits.every(({ state }) => pendingOf(state).timers.running.length === 0) || schedule(visits).isExact
   );
@@ -117,13 +117,13 @@ function toPath(
   const convert = isReal ? omitAssumptions : omitContext;
   const list = (visits: readonly Visit[]) =>
     listSteps(model, isRecorded(model) ? visits : retrace(model, visits));
-  const assumes = () => [...listMoves(last).flatMap((visit) => visit.assumes), ...doubts];
+  const assumes = () => [...listStepsTo(last).flatMap((visit) => visit.assumes), ...doubts];
   return {
     kind: isReal ? 'real' : 'abstract',
     input: model.inputs?.[last.input],
     ...(model.fromState && { fromState: model.fromState }),
     get events() {
-      return listMoves(last).flatMap(({ via, state }) => {
+      return listStepsTo(last).flatMap(({ via, state }) => {
         const { readingMs } = pendingOf(state).last;
         if (via === null || via.isLate) return [];
         return [readingMs ? withTime(via.event, readingMs) : via.event];
@@ -133,10 +133,10 @@ function toPath(
       return getName();
     },
     get start() {
-      return convert(list(listMoves(last).slice(0, 1)).start);
+      return convert(list(listStepsTo(last).slice(0, 1)).start);
     },
     get steps() {
-      return list(listMoves(last)).steps.map(convert);
+      return list(listStepsTo(last)).steps.map(convert);
     },
     state: isReal ? last.state : toAbstractState(last.state),
     ...(isReal ? { missing: listMissing(last) } : { assumes: assumes() }),
@@ -144,7 +144,7 @@ function toPath(
 }
 
 function listMissing(last: Visit): readonly string[] {
-  const isRandom = listMoves(last).some(({ state }) => pendingOf(state).last.draws.length > 0);
+  const isRandom = listStepsTo(last).some(({ state }) => pendingOf(state).last.draws.length > 0);
   return isRandom ? [...last.missing, 'the random numbers (`step.random`)'] : last.missing;
 }
 
@@ -186,26 +186,28 @@ function toAbstractState(state: AnyMachineSnapshot): AbstractState<AnyStateMachi
  *
  * @param atMs when the failure itself has read a clock
  */
-export function listWaits(last: Move | Visit, atMs: number | undefined): Map<Move, number> {
-  const moves = listMoves(last);
-  const visits = moves.filter((move) => 'state' in move);
+export function listWaits(last: Step | Visit, atMs: number | undefined): Map<Step, number> {
+  const steps = listStepsTo(last);
+  const visits = steps.filter((step) => 'state' in step);
   if (atMs === undefined && visits.every(({ state }) => pendingOf(state).last.readingMs === undefined))
     return new Map();
   const end = atMs === undefined ? [] : [{ via: 'state' in last ? null : last.via, atMs }];
   const { timesMs, isExact } = schedule([...visits, ...end]);
-  const hasWaited = ({ via }: Move, index: number) =>
+  const hasWaited = ({ via }: Step, index: number) =>
     isExact && via !== null && timerOf(via.event) === undefined && timesMs[index]! > timesMs[index - 1]!;
-  return new Map(moves.flatMap((move, index) => (hasWaited(move, index) ? [[move, timesMs[index]!]] : [])));
+  return new Map(steps.flatMap((step, index) => (hasWaited(step, index) ? [[step, timesMs[index]!]] : [])));
 }
 
 /** A path in words, such as `pay, after 10 s`. */
-export function nameOf(model: AnyModel, last: Move | Visit, waits?: ReadonlyMap<Move, number>): string {
-  const [start, ...moves] = listMoves(last).filter((move) => !('isIncidental' in move && move.isIncidental));
-  const omitted = moves.splice(MAX_NAMED_EVENTS / 2, moves.length - MAX_NAMED_EVENTS).length;
-  const assumptionsOf = (move: Move | Visit) => formatAssumptions('assumes' in move ? move.assumes : []);
-  const names = moves.map(
-    (move) =>
-      nameEvent(model, move.via!) + (formatTime(waits?.get(move)) || formatWait(move)) + assumptionsOf(move),
+export function nameOf(model: AnyModel, last: Step | Visit, waits?: ReadonlyMap<Step, number>): string {
+  const [start, ...steps] = listStepsTo(last).filter(
+    (step) => !('isIncidental' in step && step.isIncidental),
+  );
+  const omitted = steps.splice(MAX_NAMED_EVENTS / 2, steps.length - MAX_NAMED_EVENTS).length;
+  const assumptionsOf = (step: Step | Visit) => formatAssumptions('assumes' in step ? step.assumes : []);
+  const names = steps.map(
+    (step) =>
+      nameEvent(model, step.via!) + (formatTime(waits?.get(step)) || formatWait(step)) + assumptionsOf(step),
   );
   if (omitted > 0) names.splice(MAX_NAMED_EVENTS / 2, 0, `… ${formatNumber(omitted)} more …`);
   if (assumptionsOf(start!) !== '') names.unshift(`the start${assumptionsOf(start!)}`);
@@ -214,7 +216,7 @@ export function nameOf(model: AnyModel, last: Move | Visit, waits?: ReadonlyMap<
   return names.join(', ') || 'the start';
 }
 
-function nameEvent(model: AnyModel, { from, event, possible, isLate }: NonNullable<Move['via']>): string {
+function nameEvent(model: AnyModel, { from, event, possible, isLate }: NonNullable<Step['via']>): string {
   const { type } = event;
   if (isLate && timerOf(event) !== undefined)
     return `${eventName(model, from.via!.from.state, event, possible)} (cancelled)`;
@@ -229,9 +231,9 @@ function nameEvent(model: AnyModel, { from, event, possible, isLate }: NonNullab
 }
 
 /** The time since the start, if a step has waited for it. */
-function formatWait(move: Move | Visit): string {
-  const { from, event, isLate } = move.via!;
-  const { readingMs = 0 } = pendingOf((move as Visit).state).last;
+function formatWait(step: Step | Visit): string {
+  const { from, event, isLate } = step.via!;
+  const { readingMs = 0 } = pendingOf((step as Visit).state).last;
   const { timers } = pendingOf(from.state);
   return isLate || readingMs <= timers.fire(timerOf(event) ?? '').span[0] ? '' : formatTime(readingMs);
 }

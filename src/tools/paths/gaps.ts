@@ -156,15 +156,18 @@ function explainCutOff({ visits, states, model, values: numbering }: Search): Ga
     fields.filter(({ isGrowing, values }) => isGrowing && values > PROPOSED_VALUES),
     widthOf,
   );
-  const places = visits.map(({ state }) => serializeControlState(state, true));
+  const controls = visits.map(({ state }) => serializeControlState(state, true));
   const countStates = () =>
     new Set(
-      places.map((place, i) => `${place} ${fields.map(({ ranks, bound }) => Math.min(ranks[i]!, bound))}`),
+      controls.map(
+        (control, i) => `${control} ${fields.map(({ ranks, bound }) => Math.min(ranks[i]!, bound))}`,
+      ),
     ).size;
   for (const field of growing) field.bound = Math.min(field.bound, PROPOSED_VALUES);
   const mostStates = Math.max(20, states * MAX_SHARE_OF_STATES);
   // Fields that do not grow are worth merging only if the search must be complete, and the chart alone is small enough.
-  const mayHelp = (growing.length > 0 || model.invariants || model.all) && new Set(places).size <= states / 2;
+  const mayHelp =
+    (growing.length > 0 || model.invariants || model.all) && new Set(controls).size <= states / 2;
   for (let next = findWidest(); mayHelp && next?.bound && countStates() > mostStates; next = findWidest())
     next.bound = widthOf(next) > 1 ? 1 : 0;
   const isTimed = visits.length >= MAX_VISITS_PER_STATE * states;

@@ -5,15 +5,15 @@ import { activeStates, type ChartState } from '../../core/xstate/outline.ts';
 import { isStub, listActors, listChildren, toChild } from './children.ts';
 import { FieldValues } from './field-values.ts';
 import { omitStamps } from './identity.ts';
-import type { Stepper } from './moment.ts';
 import { isIdle, isWithin, type NamedTransition, stateName } from './names.ts';
 import { afterIdleStep, pendingOf, type StepRecord, timerOf } from './pending.ts';
 import { isOpen, listSendable } from './runner.ts';
 import type { Search } from './search.ts';
+import type { Stepper } from './timed-visit.ts';
 import type { Visit } from './visit.ts';
 
 /** A state of the machine, with its running timers and its children, but without their times. */
-export type Place = {
+export type Vertex = {
   /** The shortest path to it. */
   readonly visit: Visit;
   /** The active states without inner states. */
@@ -25,11 +25,11 @@ export type Place = {
 
 type Leaf = { readonly name: string; readonly node: ChartState };
 
-/** A step from one place to another. */
+/** The step from one vertex to another. */
 export type Edge = {
-  readonly from: Place;
-  readonly to: Place;
-  /** Identifies the event among those of its place. */
+  readonly from: Vertex;
+  readonly to: Vertex;
+  /** Identifies the event among those of its vertex. */
   readonly label: string;
   /** The type of the event, or the actor that it ends and how. */
   readonly cause: string;
@@ -38,16 +38,16 @@ export type Edge = {
   /** The transitions that the event itself selects. Empty if the machine ignores it. */
   readonly selected: readonly NamedTransition[];
   /** Each of these transitions with each active leaf of its source. */
-  readonly moves: readonly (readonly [kind: 'transition', name: string, leaf: string])[];
+  readonly topics: readonly (readonly [kind: 'transition', name: string, leaf: string])[];
 };
 
-/** The places and steps that a search has found. It may lack the steps from some places, if the search was cut off. */
+/** The vertices and steps that a search has found. It may lack the steps from some vertices, if the search was cut off. */
 export class Graph {
   /** In the order of the search, so a step with a shorter path comes first. */
   readonly edges: Edge[] = [];
-  /** The first place, by the index of the input. */
-  readonly starts = new Map<number, Place>();
-  readonly #places = new Map<unknown, Place>();
+  /** The first vertex, by the index of the input. */
+  readonly starts = new Map<number, Vertex>();
+  readonly #vertices = new Map<unknown, Vertex>();
   readonly #leaves = new Map<ChartState, Leaf>();
   readonly #values = new FieldValues();
   readonly #search: Search;
@@ -55,21 +55,21 @@ export class Graph {
   constructor(search: Search) {
     this.#search = search;
     for (const visit of search.steps) {
-      const to = this.#placeOf(visit);
+      const to = this.#vertexOf(visit);
       if (visit.via === null) this.starts.set(visit.input, to);
-      else this.#connect(this.#placeOf(visit.via.from), to, visit);
+      else this.#connect(this.#vertexOf(visit.via.from), to, visit);
     }
   }
 
-  get places(): Place[] {
-    return [...this.#places.values()];
+  get vertices(): Vertex[] {
+    return [...this.#vertices.values()];
   }
 
-  /** Adds a step for each event that a place ignores. The search does not take these steps, because they lead nowhere. */
+  /** Adds a step for each event that a vertex ignores. The search does not take these steps, because they lead nowhere. */
   addIgnored(): void {
     const { model } = this.#search;
-    for (const place of isOpen(model) ? this.#places.values() : []) {
-      const from = place.visit;
+    for (const vertex of isOpen(model) ? this.#vertices.values() : []) {
+      const from = vertex.visit;
       if (from.timing !== 'settled') continue;
       const handled = new Set(listSendable(model, from.state, 'handled').map(({ type }) => type));
       const possible = listSendable(model, from.state, 'any');
@@ -81,13 +81,13 @@ export class Graph {
           taken: [],
           refused: [],
         };
-        this.#connect(place, place, visit);
+        this.#connect(vertex, vertex, visit);
       }
     }
   }
 
   /**
-   * Returns a function that looks up a step, so that the machine need not take it again. Undefined if a place does not
+   * Returns a function that looks up a step, so that the machine need not take it again. Undefined if a vertex does not
    * decide all that follows it: with merged states, clocks, random numbers, or children that are no invoked stubs.
    */
   createRecall(): Stepper['recall'] {
@@ -96,52 +96,45 @@ export class Graph {
       pendingOf(state).last.draws.length === 0 &&
       listActors(state).every((actor) => !lacksId(actor) && isStub(toChild(actor).logic!));
     if (model.serialize || model.maxValues || readsClock || !steps.every(isPlain)) return undefined;
-    const places = new WeakMap<Visit, Place>();
+    const vertices = new WeakMap<Visit, Vertex>();
     return ({ input, via }) => {
       const start = via === null ? this.starts.get(input) : undefined;
       const edge =
-        via && places.get(via.from)?.edges.find(({ visit }) => isSame(visit.via!.event, via.event));
+        via && vertices.get(via.from)?.edges.find(({ visit }) => isSame(visit.via!.event, via.event));
       let visit = start?.visit ?? edge?.visit;
       if (visit === undefined) return undefined;
       if (visit.state === visit.via?.from.state) visit = { ...visit, state: afterIdleStep(visit.state) };
-      places.set(visit, start ?? edge!.to);
+      vertices.set(visit, start ?? edge!.to);
       return visit;
     };
   }
 
-  #connect(from: Place, to: Place, visit: Visit): void {
+  #connect(from: Vertex, to: Vertex, visit: Visit): void {
     const { event, possible } = visit.via!;
     const label = labelOf(event, possible);
     if (from.edges.some((edge) => edge.to === to && edge.label === label)) return;
     const [first] = visit.taken;
     const selected = visit.taken.filter((one) => one.event === first!.event && !isIdle(one));
-    const moves = selected.flatMap(({ name, source }) =>
+    const topics = selected.flatMap(({ name, source }) =>
       from.leaves
         .filter((leaf) => isWithin(leaf.node, source))
         .map((leaf) => ['transition', name, leaf.name] as const),
     );
-    const edge = {
-      from,
-      to,
-      label,
-      cause: causeOf(visit.via!.from.state, event),
-      visit,
-      selected,
-      moves,
-    };
+    const cause = causeOf(visit.via!.from.state, event);
+    const edge = { from, to, label, cause, visit, selected, topics };
     from.edges.push(edge);
     this.edges.push(edge);
   }
 
   /** The values from a field's bound on count as one, so a step between them would seem to keep the field. */
-  #numberValues(state: AnyMachineSnapshot): Place['values'] {
+  #numberValues(state: AnyMachineSnapshot): Vertex['values'] {
     const { maxValues = {} } = this.#search.model;
     const numbers = Object.entries(this.#values.numbersOf(omitStamps(state), maxValues));
     return Object.fromEntries(numbers.filter(([field, number]) => number !== maxValues[field]));
   }
 
-  #placeOf(visit: Visit): Place {
-    return this.#places.getOrInsertComputed(this.#search.places.get(visit) ?? visit, () => ({
+  #vertexOf(visit: Visit): Vertex {
+    return this.#vertices.getOrInsertComputed(this.#search.vertexKeys.get(visit) ?? visit, () => ({
       visit,
       leaves: activeStates(visit.state)
         .filter(({ children }) => children.length === 0)

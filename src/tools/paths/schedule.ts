@@ -1,6 +1,6 @@
 import type { AnyMachineSnapshot } from 'xstate';
 import { pendingOf, timerOf } from './pending.ts';
-import type { Move, Visit } from './visit.ts';
+import type { Step, Visit } from './visit.ts';
 
 /**
  * Chooses the time of each step of a path, so that its timers fire in its order. The conditions are difference
@@ -25,7 +25,7 @@ export function listRunningTimers(state: AnyMachineSnapshot): string[] {
 }
 
 /** A moment after the last visit at which a clock is read: by a step that throws, or without `via` by an invariant. */
-export type Reading = { readonly via: Move['via']; readonly atMs: number };
+export type Reading = { readonly via: Step['via']; readonly atMs: number };
 
 /** @param visits the start of a path, and its steps */
 export function schedule(visits: readonly (Visit | Reading)[]): Schedule {

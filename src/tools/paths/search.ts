@@ -21,12 +21,12 @@ import { type Pending, pendingOf, timerOf, withPending } from './pending.ts';
 import { isRecorded, occasionOf, type Runner, type Trace } from './runner.ts';
 import { isOwnChart } from './stepper.ts';
 import type { Timers } from './timers.ts';
-import { listMoves, type Move, type Visit } from './visit.ts';
+import { listStepsTo, type Step, type Visit } from './visit.ts';
 
 /** A fault of the machine, and the shortest path to it. */
 export type Failure = {
   readonly text: string;
-  readonly step: Move | Visit;
+  readonly step: Step | Visit;
   readonly cause?: unknown;
   /** The time since the start at which the step or the invariant has read a clock. */
   readonly atMs?: number | undefined;
@@ -75,7 +75,7 @@ export class Search {
   /** With `keepsSteps`, each step that a test can take. */
   readonly steps: Visit[] = [];
   /** With `all` or `keepsSteps`, the state of each visit, with its running timers and its children. */
-  readonly places = new Map<Visit, string>();
+  readonly vertexKeys = new Map<Visit, string>();
   /** With `toState`, the first visit of each state in which the machine can wait. */
   readonly firstVisits = new Map<string, Visit>();
   /** The last new state for each input. */
@@ -85,7 +85,7 @@ export class Search {
   /** The steps that throw, and the broken invariants. */
   readonly failures = new Map<string, Failure>();
   /** The first step that reads each piece of missing data. */
-  readonly missing = new Map<string, Move>();
+  readonly missing = new Map<string, Step>();
   /** The steps that throw after their path has read missing data, or a message that no cluster may send then. */
   readonly excused = new Map<string, Failure>();
   readonly values = new FieldValues();
@@ -107,7 +107,7 @@ export class Search {
   readonly #known = new Map<string, Map<string, readonly Timers[]>>();
   /** The visits whose last step did something new. */
   readonly #novel = new Set<Visit>();
-  readonly #expandedPlaces = new Set<string>();
+  readonly #expandedVertices = new Set<string>();
   readonly #details = new Set<string>();
   #work = 0;
   #zoneReturns = 0;
@@ -154,7 +154,7 @@ export class Search {
       if ((isSatisfied || this.isCutOff) && !this.#novel.has(from)) continue;
       for (const { id, name } of listChildren(from.state)) this.actorNames.add(id).add(name);
       if (isTarget(this.model, from)) continue;
-      const isFirstVisit = from.timing === 'settled' && this.#isFirstAtPlace(from, '');
+      const isFirstVisit = from.timing === 'settled' && this.#isFirstAtVertex(from, '');
       const possible = this.#listEvents(from);
       if (isSatisfied || this.isCutOff) this.#takeNovel(from, possible);
       else for (const event of possible) this.#take(follow(from, event, possible), isFirstVisit);
@@ -183,21 +183,23 @@ export class Search {
     return result;
   }
 
-  #isFirstAtPlace(visit: Visit, purpose: string): boolean {
-    return this.model.all === true && addNew(this.#expandedPlaces, `${purpose} ${this.places.get(visit)}`);
+  #isFirstAtVertex(visit: Visit, purpose: string): boolean {
+    return (
+      this.model.all === true && addNew(this.#expandedVertices, `${purpose} ${this.vertexKeys.get(visit)}`)
+    );
   }
 
   /** @param isWanted whether the step gets a path even if it does nothing new */
-  #take(move: Move, isWanted: boolean): void {
-    for (const [index, { visit, trace }] of this.#compute(move).entries()) {
+  #take(step: Step, isWanted: boolean): void {
+    for (const [index, { visit, trace }] of this.#compute(step).entries()) {
       const goals = this.goals.cover(visit, trace);
-      const isNovel = this.goals.approachesDone(visit) || goals.length > 0 || move.via === null;
+      const isNovel = this.goals.approachesDone(visit) || goals.length > 0 || step.via === null;
       for (const state of pendingOf(visit.state).last.passed)
         this.#checkInvariants({ ...visit, state }, true);
       this.#checkInvariants(visit, false);
       const isAtOtherTime = index > 0 && trace.assumes.length === 0;
       const isKept =
-        (isWanted && !isAtOtherTime) || (move.via === null ? trace.assumes.length > 0 : goals.length > 0);
+        (isWanted && !isAtOtherTime) || (step.via === null ? trace.assumes.length > 0 : goals.length > 0);
       const end = isKept ? this.#settle({ visit, goals }) : null;
       if (end !== null) this.paths.push(end);
       const added = this.#add(visit, isNovel);
@@ -236,14 +238,14 @@ export class Search {
   /** A cancelled timer is tried after each step that cancels it, and an abandoned promise in each later state. */
   #addLatePaths(end: Visit | undefined, added: Visit | null): void {
     const isNew =
-      added?.timing === 'settled' && this.#isFirstAtPlace(added, `late ${idsOf(added.abandoned)}`);
+      added?.timing === 'settled' && this.#isFirstAtVertex(added, `late ${idsOf(added.abandoned)}`);
     for (const visit of listLateVisits(this.model, end, isNew ? added : undefined))
       this.paths.push({ visit, goals: this.goals.coverEvent(visit) });
   }
 
   /** The visits in which a step can end. A step that throws has none. */
-  #compute(move: Move): { readonly visit: Visit; readonly trace: Trace }[] {
-    const { via, input } = move;
+  #compute(step: Step): { readonly visit: Visit; readonly trace: Trace }[] {
+    const { via, input } = step;
     const trigger =
       via === null ? { input: this.#inputs[input] } : { state: via.from.state, event: via.event };
     const earlier = via?.from.missing ?? [];
@@ -255,15 +257,15 @@ export class Search {
         this.#work += WORK_PER_CHILD * Object.keys(via?.from.state.children ?? {}).length;
         this.#work += WORK_PER_TIMER_TRIPLE * pendingOf(via?.from.state).timers.running.length ** 3;
         this.#work += WORK_PER_MICROSTEP * trace.microsteps.length;
-        for (const one of trace.missing) if (!this.missing.has(one)) this.missing.set(one, move);
+        for (const one of trace.missing) if (!this.missing.has(one)) this.missing.set(one, step);
         this.readsClock ||= trace.atMs !== undefined;
         this.dependsOnTime ||= trace.dependsOnTime === true;
         if ('state' in outcome) {
           const { state } = outcome;
           const missing = trace.missing.size === 0 ? earlier : [...new Set([...earlier, ...trace.missing])];
-          const marks = { abandoned: this.#listAbandoned(move, state), timing: timingOf(move, state) };
+          const marks = { abandoned: this.#listAbandoned(step, state), timing: timingOf(step, state) };
           const { assumes, taken, refused } = trace;
-          return [{ visit: { ...move, state, missing, assumes, taken, refused, ...marks }, trace }];
+          return [{ visit: { ...step, state, missing, assumes, taken, refused, ...marks }, trace }];
         }
         const { cause } = outcome;
         this.hasBlockedSteps = true;
@@ -271,13 +273,13 @@ export class Search {
         const key = `${via?.event.type} ${messageOf(cause).replace(/\d+/g, '')}`;
         if (this.failures.has(key) || trace.missing.size > 0) return [];
         const isExcused =
-          hasPeerMessage(this.model, move) ||
+          hasPeerMessage(this.model, step) ||
           (earlier.length > 0 && !isExample(via!.event) && !this.#throwsWithAnyData(via!));
         const failures = isExcused ? this.excused : this.failures;
         if (!failures.has(key))
           failures.set(key, {
             text: `A step throws${formatTime(trace.atMs)}: ${messageOf(cause)}`,
-            step: move,
+            step,
             atMs: trace.atMs,
             cause,
           });
@@ -286,8 +288,8 @@ export class Search {
   }
 
   /** Whether a step after missing data still throws if it sees only the context that this data cannot have affected. */
-  #throwsWithAnyData({ from, event }: NonNullable<Move['via']>): boolean {
-    const clean = listMoves(from).findLast(({ missing }) => missing.length === 0)?.state.context ?? {};
+  #throwsWithAnyData({ from, event }: NonNullable<Step['via']>): boolean {
+    const clean = listStepsTo(from).findLast(({ missing }) => missing.length === 0)?.state.context ?? {};
     // An empty field may be one that the missing data would have filled.
     const unaffected = Object.entries(from.state.context ?? {}).filter(
       ([field, value]) => value !== null && value === clean[field],
@@ -297,7 +299,7 @@ export class Search {
     return this.runner.run({ state, event }).every((one) => 'cause' in one && one.trace.missing.size === 0);
   }
 
-  #listAbandoned({ via }: Move, state: AnyMachineSnapshot): Visit['abandoned'] {
+  #listAbandoned({ via }: Step, state: AnyMachineSnapshot): Visit['abandoned'] {
     if (via === null || occasionOf(this.model) !== 'any') return [];
     const abandoned = listAbandoned(via.from.state, via.event, state);
     const promises = abandoned.filter((child) => isPromise(child, via.from.state));
@@ -356,7 +358,7 @@ export class Search {
       return null;
     }
     const running = serializeSystem(state, this.model);
-    if (this.model.keepsSteps) this.places.set(visit, `${key} ${running}`);
+    if (this.model.keepsSteps) this.vertexKeys.set(visit, `${key} ${running}`);
     const isTimed = pending.timers.readingMs !== null;
     const variant = `${running} ${timing} ${visit.missing.length > 0} ${idsOf(visit.abandoned)} ${isTimed}`;
     const zones = known.get(variant) ?? [];
@@ -369,7 +371,7 @@ export class Search {
     // A merged zone would give wrong readings of the clock.
     if (isKnown || (isTimed && !isExact)) {
       if (isNew) this.postponed.push(visit);
-      if (isNew && this.model.all) this.places.set(visit, `${key} ${running}`);
+      if (isNew && this.model.all) this.vertexKeys.set(visit, `${key} ${running}`);
       return null;
     }
     this.isCutOff ||= known.size === 0 && this.states >= this.#maxStates;
@@ -386,7 +388,7 @@ export class Search {
     if (this.model.toState && timing === 'settled' && !this.firstVisits.has(key))
       this.firstVisits.set(key, added);
     this.#known.set(key, known.set(variant, merged ? [merged] : all));
-    if (this.model.all || this.model.keepsSteps) this.places.set(added, `${key} ${running}`);
+    if (this.model.all || this.model.keepsSteps) this.vertexKeys.set(added, `${key} ${running}`);
     this.visits.push(added);
     return added;
   }
@@ -405,7 +407,7 @@ function refuseClock(): never {
   );
 }
 
-function follow(from: Visit, event: AnyEventObject, possible: readonly AnyEventObject[]): Move {
+function follow(from: Visit, event: AnyEventObject, possible: readonly AnyEventObject[]): Step {
   return { input: from.input, depth: from.depth + 1, via: { from, event, possible } };
 }
 
@@ -421,7 +423,7 @@ function findCrowdedEvent({ scheduled, last }: Pending): string | undefined {
     .find((type) => types.filter((other) => other === type).length > MAX_TIMERS_PER_EVENT);
 }
 
-function timingOf({ via }: Move, state: AnyMachineSnapshot): Visit['timing'] {
+function timingOf({ via }: Step, state: AnyMachineSnapshot): Visit['timing'] {
   const isTimer = timerOf(via?.event) !== undefined;
   const before = via?.from.timing ?? 'settled';
   if (before === 'undrivable' || (before === 'mid-tick' && !isTimer)) return 'undrivable';
@@ -431,8 +433,10 @@ function timingOf({ via }: Move, state: AnyMachineSnapshot): Visit['timing'] {
 }
 
 /** Whether a path has a message of another node. The search sends those in any order, even an impossible one. */
-export function hasPeerMessage({ peerMessages }: SearchModel, last: Move): boolean {
+export function hasPeerMessage({ peerMessages }: SearchModel, last: Step): boolean {
   const isOfPeer = (event: AnyEventObject) =>
     [event, event.output, event.error].some((one) => peerMessages!.has(one));
-  return peerMessages !== undefined && listMoves(last).some(({ via }) => via !== null && isOfPeer(via.event));
+  return (
+    peerMessages !== undefined && listStepsTo(last).some(({ via }) => via !== null && isOfPeer(via.event))
+  );
 }

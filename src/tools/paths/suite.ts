@@ -1,7 +1,7 @@
 import { labelOf } from './graph.ts';
 import { pendingOf, timerOf } from './pending.ts';
 import { schedule } from './schedule.ts';
-import { listMoves, type Visit } from './visit.ts';
+import { listStepsTo, type Visit } from './visit.ts';
 
 /** A sequence of steps in a prefix tree. */
 type Prefix = Map<unknown, Prefix>;
@@ -41,7 +41,7 @@ function listKeys(visit: Visit): unknown[] {
   if (!via.isLate) return [...results, labelOf(via.event, via.possible)];
   if (timerOf(via.event) === undefined) return [...results, `late ${labelOf(via.event, via.possible)}`];
   // One wait tries all cancelled timers that would be due at the same time. That may be the wait that cancels them.
-  const [cancelledMs, dueMs] = schedule(listMoves(visit)).timesMs.slice(-2);
+  const [cancelledMs, dueMs] = schedule(listStepsTo(visit)).timesMs.slice(-2);
   return cancelledMs === dueMs && timerOf(via.from.via?.event) !== undefined ? [] : [dueMs];
 }
 

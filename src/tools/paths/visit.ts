@@ -4,7 +4,7 @@ import type { NamedTransition } from './names.ts';
 import type { Assumption } from './runner.ts';
 
 /** The last step of a path. Paths share their beginnings, or a long chain of states would take quadratic memory. */
-export type Move = {
+export type Step = {
   /** The index of the input. */
   readonly input: number;
   readonly depth: number;
@@ -18,8 +18,8 @@ export type Move = {
   } | null;
 };
 
-/** A step with its result. */
-export type Visit = Move & {
+/** A step with the state that it reaches, and so a point on a path. */
+export type Visit = Step & {
   readonly state: AnyMachineSnapshot;
   /** The missing data that the path has read so far. */
   readonly missing: readonly string[];
@@ -40,8 +40,8 @@ export type Visit = Move & {
 };
 
 /** The steps of a path in order, beginning with its start. */
-export function listMoves<Last extends Move>(last: Last): (Last | Visit)[] {
-  const moves: (Last | Visit)[] = [last];
-  for (let { via } = last; via !== null; via = via.from.via) moves.push(via.from);
-  return moves.reverse();
+export function listStepsTo<Last extends Step>(last: Last): (Last | Visit)[] {
+  const steps: (Last | Visit)[] = [last];
+  for (let { via } = last; via !== null; via = via.from.via) steps.push(via.from);
+  return steps.reverse();
 }

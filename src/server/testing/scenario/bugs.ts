@@ -8,7 +8,7 @@ import type { PartialModel } from '../../../tools/paths/model.ts';
 import { timerOf } from '../../../tools/paths/pending.ts';
 import { createMachineRunner } from '../../../tools/paths/runner.ts';
 import { Search } from '../../../tools/paths/search.ts';
-import { listMoves } from '../../../tools/paths/visit.ts';
+import { listStepsTo } from '../../../tools/paths/visit.ts';
 import { listMachines } from '../../actors/model/actor-types.ts';
 
 /** An error that no guess can have caused, and the number of client events that lead to it. */
@@ -31,7 +31,7 @@ function searchForBugs(model: PartialModel<AnyStateMachine>): Bug[] {
   return [...search.failures.values()].flatMap(({ cause, step }) => {
     // For a guard, XState puts a line with its name before the message.
     const message = messageOf(cause).trim().split('\n').at(-1)!;
-    const events = listMoves(step).filter(
+    const events = listStepsTo(step).filter(
       ({ via }) => via !== null && !isInternal(via.event.type) && timerOf(via.event) === undefined,
     );
     return message === '' ? [] : [{ message, events: events.length }];

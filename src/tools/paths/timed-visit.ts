@@ -4,7 +4,7 @@ import type { AnyModel } from './model.ts';
 import { createTimerEvent, pendingOf, timerOf, withTime } from './pending.ts';
 import type { Runner, Trigger } from './runner.ts';
 import { listRunningTimers } from './schedule.ts';
-import { listMoves, type Move, type Visit } from './visit.ts';
+import { listStepsTo, type Step, type Visit } from './visit.ts';
 
 /** Ends a wait in which a short timer repeats. */
 export const MAX_TIMERS_PER_WAIT = 10_000;
@@ -23,10 +23,10 @@ export function attempt<T>(takeSteps: () => T): T | ImpossibleStep {
 }
 
 /** A runner that may know the result of a step from a search. The path of such a visit is that of the search. */
-export type Stepper = Runner & { readonly recall?: (move: Move) => Visit | undefined };
+export type Stepper = Runner & { readonly recall?: (step: Step) => Visit | undefined };
 
-/** A path of the machine on a clock with exact times, where a search has only bounds. Immutable. */
-export class Moment {
+/** A visit on a clock with exact times, where a search has only bounds. Immutable. */
+export class TimedVisit {
   readonly visit: Visit;
   /** The time since the start. */
   readonly nowMs: number;
@@ -42,54 +42,54 @@ export class Moment {
   }
 
   /** @param input an index of the model's inputs @throws ImpossibleStep */
-  static start({ inputs }: AnyModel, runner: Stepper, input: number): Moment {
-    const before = new Moment(runner, undefined as never, 0, new Map());
+  static start({ inputs }: AnyModel, runner: Stepper, input: number): TimedVisit {
+    const before = new TimedVisit(runner, undefined as never, 0, new Map());
     return before.#take({ input, depth: 0, via: null }, { input: inputs?.[input] });
   }
 
   /** @param seed of the step's random numbers; by default, they are those of a search @throws ImpossibleStep */
-  send(event: AnyEventObject, possible: readonly AnyEventObject[] = [], seed?: number): Moment {
+  send(event: AnyEventObject, possible: readonly AnyEventObject[] = [], seed?: number): TimedVisit {
     const { input, depth, state } = this.visit;
-    const move = { input, depth: depth + 1, via: { from: this.visit, event, possible } };
-    return this.#take(move, { state, event: withTime(event, this.nowMs, seed) });
+    const step = { input, depth: depth + 1, via: { from: this.visit, event, possible } };
+    return this.#take(step, { state, event: withTime(event, this.nowMs, seed) });
   }
 
   /** A new start at this time, without the timers of the old one. @throws ImpossibleStep */
-  restart(input: object): Moment {
-    const before = new Moment(this.#runner, this.visit, this.nowMs, new Map());
-    const move = { input: this.visit.input, depth: 0, via: null };
-    return before.#after(before.#compute(move, { input: withTime(input, this.nowMs) }));
+  restart(input: object): TimedVisit {
+    const before = new TimedVisit(this.#runner, this.visit, this.nowMs, new Map());
+    const step = { input: this.visit.input, depth: 0, via: null };
+    return before.#after(before.#compute(step, { input: withTime(input, this.nowMs) }));
   }
 
-  /** Fires the timers that are due by a time, and yields the moment after each. @throws ImpossibleStep */
-  *fireUntil(endMs: number, seed?: number): Generator<Moment> {
-    let moment: Moment = this;
+  /** Fires the timers that are due by a time, and yields the visit after each. @throws ImpossibleStep */
+  *fireUntil(endMs: number, seed?: number): Generator<TimedVisit> {
+    let timed: TimedVisit = this;
     for (let count = 0; ; count += 1) {
-      const firstMs = Math.min(...moment.dueMs.values());
+      const firstMs = Math.min(...timed.dueMs.values());
       if (firstMs > endMs) return;
       if (count === MAX_TIMERS_PER_WAIT)
         throw new ImpossibleStep(`more than ${formatNumber(count)} timers fire in one step`);
-      const [id] = moment.dueMs.entries().find(([, ms]) => ms === firstMs)!;
-      moment = moment.at(firstMs).send(createTimerEvent(moment.visit.state, id), [], seed && seed + count);
-      yield moment;
+      const [id] = timed.dueMs.entries().find(([, ms]) => ms === firstMs)!;
+      timed = timed.at(firstMs).send(createTimerEvent(timed.visit.state, id), [], seed && seed + count);
+      yield timed;
     }
   }
 
   /** The same state at a later time. No timer may be due before. */
-  at(nowMs: number): Moment {
-    return new Moment(this.#runner, this.visit, nowMs, this.dueMs);
+  at(nowMs: number): TimedVisit {
+    return new TimedVisit(this.#runner, this.visit, nowMs, this.dueMs);
   }
 
-  /** The same moment, if the timer that has led to it does not matter. */
-  toIncidental(): Moment {
-    return new Moment(this.#runner, { ...this.visit, isIncidental: true }, this.nowMs, this.dueMs);
+  /** The same visit, if the timer that has led to it does not matter. */
+  toIncidental(): TimedVisit {
+    return new TimedVisit(this.#runner, { ...this.visit, isIncidental: true }, this.nowMs, this.dueMs);
   }
 
-  #take(move: Move, trigger: Trigger): Moment {
-    return this.#after(this.#runner.recall?.(move) ?? this.#compute(move, trigger));
+  #take(step: Step, trigger: Trigger): TimedVisit {
+    return this.#after(this.#runner.recall?.(step) ?? this.#compute(step, trigger));
   }
 
-  #after(visit: Visit): Moment {
+  #after(visit: Visit): TimedVisit {
     const { state } = visit;
     const dueMs = new Map(this.dueMs);
     for (const { id, delayMs } of pendingOf(state).last.timers) {
@@ -98,15 +98,15 @@ export class Moment {
     }
     const running = listRunningTimers(state);
     for (const id of dueMs.keys()) if (!running.includes(id)) dueMs.delete(id);
-    return new Moment(this.#runner, visit, this.nowMs, dueMs);
+    return new TimedVisit(this.#runner, visit, this.nowMs, dueMs);
   }
 
-  #compute(move: Move, trigger: Trigger): Visit {
+  #compute(step: Step, trigger: Trigger): Visit {
     const outcome = this.#runner.run(trigger)[0]!;
     if ('cause' in outcome) throw new ImpossibleStep(messageOf(outcome.cause), { cause: outcome.cause });
     const marks = { missing: [], assumes: [], abandoned: [], timing: 'settled' } as const;
     const { taken, refused } = outcome.trace;
-    return { ...move, ...marks, state: outcome.state, taken, refused };
+    return { ...step, ...marks, state: outcome.state, taken, refused };
   }
 }
 
@@ -115,32 +115,32 @@ export class Moment {
  * @returns null if those change the course of the path
  */
 export function retime(model: AnyModel, runner: Runner, last: Visit): Visit | null {
-  const visits = listMoves(last).slice(1);
+  const visits = listStepsTo(last).slice(1);
   if (visits.some(({ via }) => via!.isLate)) return null;
   const result = attempt(() => {
-    let moment: Moment | undefined = Moment.start(model, runner, last.input);
+    let timed: TimedVisit | undefined = TimedVisit.start(model, runner, last.input);
     for (const visit of visits) {
       if (visit !== last && isUnnoticed(visit)) continue;
       const { event, possible } = visit.via!;
       const timer = timerOf(event);
-      moment = timer === undefined ? fireDue(moment).send(event, possible) : awaitTimer(moment, timer);
-      if (moment === undefined || namesOf(moment.visit) !== namesOf(visit)) return null;
+      timed = timer === undefined ? fireDue(timed).send(event, possible) : awaitTimer(timed, timer);
+      if (timed === undefined || namesOf(timed.visit) !== namesOf(visit)) return null;
     }
-    return { ...fireDue(moment).visit, missing: last.missing };
+    return { ...fireDue(timed).visit, missing: last.missing };
   });
   return result instanceof ImpossibleStep ? null : result;
 }
 
-function fireDue(moment: Moment): Moment {
-  return [...moment.fireUntil(moment.nowMs)].at(-1) ?? moment;
+function fireDue(timed: TimedVisit): TimedVisit {
+  return [...timed.fireUntil(timed.nowMs)].at(-1) ?? timed;
 }
 
-function awaitTimer(from: Moment, id: string): Moment | undefined {
-  let moment = from;
-  for (let count = 0; count < MAX_TIMERS_PER_WAIT && moment.dueMs.has(id); count += 1) {
-    moment = moment.fireUntil(Number.MAX_VALUE).next().value as Moment;
-    if (timerOf(moment.visit.via!.event) === id) return moment;
-    if (isUnnoticed(moment.visit)) moment = moment.toIncidental();
+function awaitTimer(from: TimedVisit, id: string): TimedVisit | undefined {
+  let timed = from;
+  for (let count = 0; count < MAX_TIMERS_PER_WAIT && timed.dueMs.has(id); count += 1) {
+    timed = timed.fireUntil(Number.MAX_VALUE).next().value as TimedVisit;
+    if (timerOf(timed.visit.via!.event) === id) return timed;
+    if (isUnnoticed(timed.visit)) timed = timed.toIncidental();
   }
   return undefined;
 }

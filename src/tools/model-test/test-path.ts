@@ -7,11 +7,11 @@ import { type Child, listChildren } from '../paths/children.ts';
 import { withFixedReadings } from '../paths/clock.ts';
 import { createFailure, findExamples, isPromise, listAbandoned } from '../paths/events.ts';
 import type { SearchModel } from '../paths/model.ts';
-import { ImpossibleStep, Moment, type Stepper } from '../paths/moment.ts';
 import { listOwn, pendingOf } from '../paths/pending.ts';
 import { toRestartInput } from '../paths/protocol-model.ts';
 import { isOpen, listSendable } from '../paths/runner.ts';
 import { type AnyOutcome, CallLog, concatOutcomes, stayIn, toOutcome } from '../paths/steps.ts';
+import { ImpossibleStep, type Stepper, TimedVisit } from '../paths/timed-visit.ts';
 import type { Visit } from '../paths/visit.ts';
 
 /** The call that a step ends. */
@@ -50,10 +50,10 @@ export type StartedCall = AnyOutcome['started'][number] & {
 export type Subject = { readonly model: SearchModel; readonly runner: Stepper };
 
 /** The steps of a test so far, and what the machine has done in the last one. Immutable, so a planner can go back. */
-export class Trail {
+export class TestPath {
   readonly subject: Subject;
   /** Null for the start. */
-  readonly previous: Trail | null;
+  readonly previous: TestPath | null;
   readonly step: ModelStep | null;
   /** The call that the step has ended. */
   readonly ended: OpenCall | undefined;
@@ -63,11 +63,11 @@ export class Trail {
   readonly started: StartedCall[] = [];
   /** In the order of their starts. */
   calls: readonly OpenCall[];
-  moment!: Moment;
+  timed!: TimedVisit;
   outcome!: AnyOutcome;
   readonly #log: CallLog;
 
-  private constructor(subject: Subject, previous: Trail | null, step: ModelStep | null, ended?: OpenCall) {
+  private constructor(subject: Subject, previous: TestPath | null, step: ModelStep | null, ended?: OpenCall) {
     this.subject = subject;
     this.previous = previous;
     this.step = step;
@@ -75,30 +75,30 @@ export class Trail {
     this.length = previous === null ? 0 : previous.length + 1;
     this.calls = previous?.calls.filter((call) => call !== ended) ?? [];
     this.#log = previous === null ? new CallLog() : previous.#log.copy();
-    if (previous !== null) [this.moment, this.outcome] = [previous.moment, stayIn(previous.state, this.#log)];
+    if (previous !== null) [this.timed, this.outcome] = [previous.timed, stayIn(previous.state, this.#log)];
   }
 
   /** @param input an index of the model's inputs @throws ImpossibleStep */
-  static start(subject: Subject, input: number): Trail {
-    const trail = new Trail(subject, null, null);
-    trail.#record(Moment.start(subject.model, subject.runner, input));
-    return trail.#wait(0);
+  static start(subject: Subject, input: number): TestPath {
+    const path = new TestPath(subject, null, null);
+    path.#record(TimedVisit.start(subject.model, subject.runner, input));
+    return path.#wait(0);
   }
 
   get state(): AnyMachineSnapshot {
-    return this.moment.visit.state;
+    return this.timed.visit.state;
   }
 
   /** The index of the input. */
   get input(): number {
-    return this.moment.visit.input;
+    return this.timed.visit.input;
   }
 
-  /** The start, and the trail after each step. */
-  list(): Trail[] {
-    const trails: Trail[] = [];
-    for (let trail: Trail | null = this; trail !== null; trail = trail.previous) trails.push(trail);
-    return trails.reverse();
+  /** The start, and the path after each step. */
+  list(): TestPath[] {
+    const paths: TestPath[] = [];
+    for (let path: TestPath | null = this; path !== null; path = path.previous) paths.push(path);
+    return paths.reverse();
   }
 
   /** Whether the model lets a test send this event now. */
@@ -109,10 +109,10 @@ export class Trail {
   }
 
   /** @throws ImpossibleStep */
-  take(step: ModelStep): Trail {
-    if (step.kind === 'wait') return new Trail(this.subject, this, step).#wait(step.waitMs);
-    if (step.kind === 'event') return new Trail(this.subject, this, step).#send(step.event);
-    if (step.kind === 'restart') return new Trail(this.subject, this, step).#restart();
+  take(step: ModelStep): TestPath {
+    if (step.kind === 'wait') return new TestPath(this.subject, this, step).#wait(step.waitMs);
+    if (step.kind === 'event') return new TestPath(this.subject, this, step).#send(step.event);
+    if (step.kind === 'restart') return new TestPath(this.subject, this, step).#restart();
     const ended = this.findCall(step);
     const { actor, call, child, isLate } = ended;
     const { outputs, errors } = this.subject.model;
@@ -122,7 +122,7 @@ export class Trail {
         : {
             error: 'error' in step ? step.error : (findExamples(errors, child)?.[0] ?? createFailure(actor)),
           };
-    const next = new Trail(this.subject, this, { ...step, actor, call, ...data }, ended);
+    const next = new TestPath(this.subject, this, { ...step, actor, call, ...data }, ended);
     const type = childEventType(step.kind === 'result' ? 'done' : 'error', child.id);
     return isLate ? next : next.#send({ type, ...data, actorId: child.id });
   }
@@ -138,33 +138,33 @@ export class Trail {
     );
   }
 
-  #restart(): Trail {
+  #restart(): TestPath {
     const { inputs, durable } = this.subject.model;
     if (durable === undefined) throw new ImpossibleStep('only the node of a protocol can restart');
     this.calls = [];
-    this.#record(this.moment.restart(toRestartInput(inputs?.[this.input], durable, this.state.context)));
+    this.#record(this.timed.restart(toRestartInput(inputs?.[this.input], durable, this.state.context)));
     return this.#wait(0);
   }
 
-  #send(event: AnyEventObject): Trail {
-    this.#record(this.moment.send(event, [], this.step?.seed));
+  #send(event: AnyEventObject): TestPath {
+    this.#record(this.timed.send(event, [], this.step?.seed));
     return this.#wait(0);
   }
 
-  #wait(waitMs: number): Trail {
-    const endMs = this.moment.nowMs + waitMs;
-    for (const moment of this.moment.fireUntil(endMs, this.step?.seed)) this.#record(moment);
-    this.moment = this.moment.at(endMs);
+  #wait(waitMs: number): TestPath {
+    const endMs = this.timed.nowMs + waitMs;
+    for (const timed of this.timed.fireUntil(endMs, this.step?.seed)) this.#record(timed);
+    this.timed = this.timed.at(endMs);
     return this;
   }
 
-  #record(moment: Moment): void {
-    const { visit } = moment;
+  #record(timed: TimedVisit): void {
+    const { visit } = timed;
     const { state, via } = visit;
     if (state.status === 'error') throw new ImpossibleStep('the machine has no onError for this failure');
     const outcome = toOutcome(visit, this.#log, this.subject.model.listEmitted ?? listOwn);
     this.outcome = via === null ? outcome : concatOutcomes(this.outcome, outcome);
-    this.moment = moment;
+    this.timed = timed;
     this.visits.push(visit);
     const running = state.status === 'active' ? listChildren(state).filter(({ isEnded }) => !isEnded) : [];
     const abandoned = via === null ? [] : listAbandoned(via.from.state, via.event, state);
@@ -190,14 +190,14 @@ export class Trail {
 }
 
 /** The step with which a test causes an event of the search. The ids of spawned actors may differ between paths. */
-export function toStep(trail: Trail, { from, event }: NonNullable<Visit['via']>): ModelStep {
+export function toStep(path: TestPath, { from, event }: NonNullable<Visit['via']>): ModelStep {
   const id = endedChildOf(event.type);
   if (id === undefined) {
-    if (!trail.allows(event)) throw new ImpossibleStep('the test cannot send this event here');
+    if (!path.allows(event)) throw new ImpossibleStep('the test cannot send this event here');
     return { kind: 'event', event };
   }
   const actor = listChildren(from.state).find((child) => child.id === id)?.name ?? id;
-  const running = trail.calls.filter((one) => !one.isLate && one.actor === actor);
+  const running = path.calls.filter((one) => !one.isLate && one.actor === actor);
   const { call } = running.find(({ child }) => child.id === id) ?? running[0] ?? { call: -1 };
   return decodeEvent(event.type).kind === 'done'
     ? { kind: 'result', actor, call, output: event.output }

@@ -3,14 +3,14 @@ import { searchMachine } from '../paths/exploration.ts';
 import type { Path } from '../paths/found-path.ts';
 import { type Edge, Graph } from '../paths/graph.ts';
 import type { PartialModel, SearchModel } from '../paths/model.ts';
-import { attempt, ImpossibleStep } from '../paths/moment.ts';
 import { timerOf } from '../paths/pending.ts';
 import type { Trigger } from '../paths/runner.ts';
 import type { Search } from '../paths/search.ts';
+import { attempt, ImpossibleStep } from '../paths/timed-visit.ts';
 import { type Aim, type Goal, GoalTable, type Kind } from './goals.ts';
-import { OTHER_WAY, Position } from './position.ts';
 import { findRoute, findShowingRoute } from './routes.ts';
-import { inModel, type Subject, type Trail } from './trail.ts';
+import { inModel, type Subject, type TestPath } from './test-path.ts';
+import { OTHER_WAY, Tour } from './tour.ts';
 import { awaitTimers, letTimePass, type Progress } from './waits.ts';
 
 /**
@@ -33,7 +33,7 @@ const WORK_PER_STEP = 10;
 export type Suite = {
   readonly graph: Graph;
   /** The end of each path. */
-  readonly trails: readonly Trail[];
+  readonly paths: readonly TestPath[];
   /** Whether the limit of steps has left out a basic goal. */
   readonly isShort: boolean;
   /** The basic goals for which every plan has failed. */
@@ -57,10 +57,10 @@ export function planTours(
 /** The tours of a chart without timers and invocations, for `takePath`. */
 export function toursOf<M extends AnyStateMachine>(given: PartialModel<M>, maxSteps?: number): Path<M>[] {
   const model = { ...(given as unknown as SearchModel), keepsSteps: true };
-  const { trails } = inModel(() => planTours(searchMachine(model), maxSteps));
-  return trails.map((trail) => ({
-    input: model.inputs?.[trail.input],
-    events: trail.list().flatMap(({ step }) => (step?.kind === 'event' ? [step.event] : [])),
+  const { paths } = inModel(() => planTours(searchMachine(model), maxSteps));
+  return paths.map((path) => ({
+    input: model.inputs?.[path.input],
+    events: path.list().flatMap(({ step }) => (step?.kind === 'event' ? [step.event] : [])),
   })) as unknown as Path<M>[];
 }
 
@@ -68,8 +68,8 @@ class Planner {
   readonly #subject: Subject;
   readonly #graph: Graph;
   readonly #table: GoalTable;
-  readonly #starts: Position[];
-  readonly #tours: Position[] = [];
+  readonly #starts: Tour[];
+  readonly #tours: Tour[] = [];
   readonly #edgeFailures = new Map<Edge, number>();
   /** The length from which the last tour may end. */
   #fullLength = 0;
@@ -87,20 +87,20 @@ class Planner {
     this.#graph = graph;
     this.#table = new GoalTable(graph, search.model);
     this.#starts = [...graph.starts.keys()]
-      .map((input) => attempt(() => Position.start(this.#subject, graph, input)))
-      .filter((start) => start instanceof Position);
+      .map((input) => attempt(() => Tour.start(this.#subject, graph, input)))
+      .filter((start) => start instanceof Tour);
   }
 
   plan(maxSteps: number | undefined, usualSteps: number): Omit<Suite, 'graph'> {
     const { kinds } = this.#table;
     const limitOf = ({ isBasic }: Kind) => maxSteps ?? (isBasic ? Number.POSITIVE_INFINITY : usualSteps);
     const isShort = kinds.find((kind) => !this.#reach(kind, limitOf(kind)))?.isBasic ?? false;
-    const unused = this.#starts.filter(({ trail }) =>
-      this.#tours.every((one) => one.trail.input !== trail.input),
+    const unused = this.#starts.filter(({ path }) =>
+      this.#tours.every((one) => one.path.input !== path.input),
     );
     const basic = isShort ? [] : (kinds.find(({ isBasic }) => isBasic)?.goals.values ?? []);
     const missed = basic.filter(({ isDone }) => !isDone);
-    return { trails: [...this.#tours, ...unused].map(({ trail }) => trail), isShort, missed };
+    return { paths: [...this.#tours, ...unused].map(({ path }) => path), isShort, missed };
   }
 
   /** @returns false if the limit has ended it */
@@ -130,18 +130,18 @@ class Planner {
     if (wanted.isEmpty) return null;
     const tour = this.#tours.at(-1);
     const onward = tour && this.#findNearest([tour], wanted);
-    if (onward && tour.trail.length < this.#fullLength) return onward;
+    if (onward && tour.path.length < this.#fullLength) return onward;
     const fresh = this.#findNearest(this.#starts, wanted);
     if (!onward || (fresh && fresh.route.length <= onward.route.length + MAX_REPEATED_STEPS)) return fresh;
-    this.#fullLength = tour.trail.length + TOUR_STEPS;
+    this.#fullLength = tour.path.length + TOUR_STEPS;
     return onward;
   }
 
-  #findNearest(origins: readonly Position[], wanted: WantedAims) {
-    const places = origins.flatMap(({ place }) => place ?? []);
-    const route = findRoute(places, (edge) => wanted.findAt(edge) !== undefined, this.#rank);
+  #findNearest(origins: readonly Tour[], wanted: WantedAims) {
+    const vertices = origins.flatMap(({ vertex }) => vertex ?? []);
+    const route = findRoute(vertices, (edge) => wanted.findAt(edge) !== undefined, this.#rank);
     if (route === null) return null;
-    const from = origins.find(({ place }) => place === route[0]!.from)!;
+    const from = origins.find(({ vertex }) => vertex === route[0]!.from)!;
     return { from, route, aim: wanted.findAt(route.at(-1)!)! };
   }
 
@@ -149,10 +149,10 @@ class Planner {
   readonly #rank = (edge: Edge) =>
     (this.#edgeFailures.get(edge) ?? 0) >= MAX_FAILURES ? null : this.#table.aims.get(edge)![0]!.open;
 
-  #approach(from: Position, route: readonly Edge[], aim: Aim): Progress {
+  #approach(from: Tour, route: readonly Edge[], aim: Aim): Progress {
     const { edge, sequel } = aim;
     let before = this.#walk(from, route.slice(0, -1));
-    if (before.place !== edge.from && before.edges.includes(edge))
+    if (before.vertex !== edge.from && before.edges.includes(edge))
       return this.#finish(before.previous ?? before, before, aim);
     // A timer that is wrongly restarted, or wrongly not, is due at another time only if some time has passed.
     if (sequel?.probe?.kind === 'wait' && timerOf(edge.visit.via!.event) === undefined)
@@ -161,35 +161,35 @@ class Planner {
   }
 
   #jumpTo(aim: Aim): Progress {
-    const after = Position.cross(this.#subject, this.#graph, aim.edge);
+    const after = Tour.cross(this.#subject, this.#graph, aim.edge);
     return this.#finish(after.previous ?? after, after, aim);
   }
 
-  #walk(from: Position, route: readonly Edge[]): Position {
-    let position = from;
+  #walk(from: Tour, route: readonly Edge[]): Tour {
+    let end = from;
     for (const edge of route) {
       // One step fires all timers of a millisecond.
-      if (position.place !== edge.from && position.edges.includes(edge)) continue;
-      const next = position.place === edge.from ? attempt(() => position.cause(edge)) : position;
-      const isTaken = next instanceof Position && next !== position && next.edges.includes(edge);
+      if (end.vertex !== edge.from && end.edges.includes(edge)) continue;
+      const next = end.vertex === edge.from ? attempt(() => end.cause(edge)) : end;
+      const isTaken = next instanceof Tour && next !== end && next.edges.includes(edge);
       this.#edgeFailures.set(edge, isTaken ? 0 : (this.#edgeFailures.get(edge) ?? 0) + 1);
       if (!isTaken) throw next instanceof ImpossibleStep ? next : new ImpossibleStep(OTHER_WAY);
-      position = next;
+      end = next;
     }
-    return position;
+    return end;
   }
 
-  /** Adds the sequel to the step between two positions. */
-  #finish(before: Position, after: Position, { edge, sequel }: Aim): Progress {
+  /** Adds the sequel to the step that extends `before` to `after`. */
+  #finish(before: Tour, after: Tour, { edge, sequel }: Aim): Progress {
     const { next, shows, until, probe } = sequel ?? {};
     let route: Edge[] | null = next ? [next] : [];
     if (shows) route = findShowingRoute(edge);
-    if (until) route = findRoute(after.place ? [after.place] : [], until, this.#rank);
+    if (until) route = findRoute(after.vertex ? [after.vertex] : [], until, this.#rank);
     if (route === null) throw new ImpossibleStep(OTHER_WAY);
     const end = this.#walk(after, route);
     if (probe === undefined) return { end };
-    if (probe.kind === 'wait') return awaitTimers(before.trail, after.trail, end, this.#table.longestDelayMs);
-    const late = after.trail.calls.findLast(({ actor, isLate }) => isLate && actor === probe.actor);
+    if (probe.kind === 'wait') return awaitTimers(before.path, after.path, end, this.#table.longestDelayMs);
+    const late = after.path.calls.findLast(({ actor, isLate }) => isLate && actor === probe.actor);
     if (late === undefined) throw new ImpossibleStep(OTHER_WAY);
     return { end: end.take({ ...probe, call: late.call }) };
   }
@@ -197,7 +197,7 @@ class Planner {
   /** @param tour the tour that this one continues @returns false if its steps exceed the limit */
   #commit(
     { end, obstacle, missedTimers }: Progress,
-    tour: Position | undefined,
+    tour: Tour | undefined,
     aim: Aim,
     limit: number,
   ): boolean {
@@ -205,19 +205,19 @@ class Planner {
     if (obstacle !== undefined) noteFailure(missed, obstacle);
     const reached = aim.goals.filter((goal) => !goal.isDone && !missed.includes(goal));
     if (reached.length === 0) return true;
-    const added = end.trail.length - (tour?.trail.length ?? 0);
+    const added = end.path.length - (tour?.path.length ?? 0);
     if (this.#steps + added > limit) return false;
     this.#steps += added;
-    if (tour === undefined) this.#fullLength = end.trail.length + TOUR_STEPS;
+    if (tour === undefined) this.#fullLength = end.path.length + TOUR_STEPS;
     this.#tours.splice(this.#tours.length - Number(tour !== undefined), 1, end);
-    for (let step: Position | null = end; step !== null && step !== tour; step = step.previous)
+    for (let step: Tour | null = end; step !== null && step !== tour; step = step.previous)
       reached.push(...this.#listAimsOf(step).flatMap(({ goals }) => goals));
     reached.forEach(markDone);
     return true;
   }
 
   /** The aims that a step reaches on the way to another one. */
-  #listAimsOf({ edges, previous }: Position): Aim[] {
+  #listAimsOf({ edges, previous }: Tour): Aim[] {
     const earlier = this.#table.aims.get(previous?.edges.at(-1) as Edge) ?? [];
     return [
       ...edges.map((edge) => this.#table.aims.get(edge)![0]!),
