@@ -2,8 +2,6 @@ import { EventEmitter } from 'node:events';
 import { isObject } from '../../core/util/containers.ts';
 import { contentOf, hasHiddenState, isBuiltIn, isPlain, kindOf, listFields } from './value-kinds.ts';
 
-type Fields = Record<PropertyKey, unknown>;
-
 /**
  * Copies the data in a value, because an implementation may change what it gets, and what it has passed. An error keeps
  * its identity, and so does an instance that is more than data, such as a connection.
@@ -20,7 +18,7 @@ export function copyData<T>(value: T, copies = new Map<unknown, unknown>()): T {
   if (result instanceof Set) for (const one of value as unknown as typeof result) result.add(copy(one));
   for (const field of listFields(value)) {
     const property = {
-      value: copy((value as Fields)[field]),
+      value: copy(Reflect.get(value, field)),
       enumerable: true,
       writable: true,
       configurable: true,

@@ -9,7 +9,6 @@ import { contentOf, hasHiddenState, isPlain, kindOf, listFields } from './value-
 /** The one equality of `testModel`: for what `read` returns, for the inputs of calls, and for emitted events. */
 
 type Difference = { readonly path: string; readonly expected: unknown; readonly actual: unknown };
-type Fields = Record<PropertyKey, unknown>;
 /** The pairs of objects that are equal or are being compared. They end the descent into a cycle. */
 type Assumed = Map<object, Set<object>>;
 
@@ -77,7 +76,7 @@ export function findDifference(subject: string, expected: unknown, actual: unkno
     const [own, other] = [listFields(expected), listFields(actual)];
     const fields = new Set([...more, ...own, ...other]);
     for (const field of fields) {
-      const [one, two] = [(expected as Fields)[field], (actual as Fields)[field]];
+      const [one, two] = [Reflect.get(expected, field), Reflect.get(actual, field)];
       const found = Object.is(one, two) ? null : compare(one, two, here.path + formatAccess(expected, field));
       if (found !== null) return found;
     }

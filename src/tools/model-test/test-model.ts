@@ -273,11 +273,7 @@ function toError(mismatch: Mismatch, notes: readonly string[], isGiven: boolean)
 }
 
 /** @throws TypeError if `routes` names an actor that the machine lacks, or lacks a promise that the paths call */
-function checkRoutes(
-  { browser, routes = {} }: AnyHarness,
-  model: SearchModel,
-  ends: readonly TestPath[],
-): void {
+function checkRoutes({ browser, routes = {} }: AnyHarness, model: SearchModel, ends: TestPath[]): void {
   if (browser === undefined) return;
   const paths = ends.flatMap((end) => end.list());
   checkKnown('routes names the unknown actor', routes, listActorNames(model, paths), 'the machine has');

@@ -2,7 +2,7 @@ import { chartModelOf, createChartRunner } from './chart-runner.ts';
 import { collectUnvaried, type Unvaried } from './clock.ts';
 import { GoalMap, listPathGoals } from './edge-goals.ts';
 import { hasExactTimes, type PathPlan, planPath } from './found-path.ts';
-import { listGoals } from './goals.ts';
+import { listGoals, type SearchGoal } from './goals.ts';
 import { Graph } from './graph.ts';
 import type { AnyModel, SearchModel } from './model.ts';
 import { pendingOf } from './pending.ts';
@@ -47,8 +47,8 @@ export function explore(model: AnyModel): Exploration {
  * Whether a goal is worth an abstract path. After a complete search, other results of guards and other combinations of
  * states are known to be impossible, so only transitions count.
  */
-function isLeftOver({ real, mutated, isComplete }: Exploration, goal: string): boolean {
-  return mutated.length > 0 || (!real.goals.includes(goal) && (!isComplete || goal.startsWith('take ')));
+function isLeftOver({ real, mutated, isComplete }: Exploration, [kind, name]: SearchGoal): boolean {
+  return mutated.length > 0 || (!real.goals.has(kind, name) && (!isComplete || kind === 'take'));
 }
 
 /** Merged states must not hide a broken invariant that an exact search would find before it is cut off. */

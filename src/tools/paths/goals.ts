@@ -8,21 +8,21 @@ import { pendingOf, timerOf } from './pending.ts';
 import { isOpen, occasionOf, type Trace } from './runner.ts';
 import type { Visit } from './visit.ts';
 
-/** The kinds of goals. A goal is its kind and a name, such as `take cart pay`. */
 export type GoalKind = 'take' | 'refuse' | 'rest' | 'enter' | 'send' | 'example' | 'stop' | 'report';
+/** What keeps a search going, such as `['take', 'cart pay']`. A suite has finer goals, in `edge-goals.ts`. */
+export type SearchGoal = readonly [kind: GoalKind, name: string];
 
 /** The goals that a suite should reach: each transition, each guard of an event as false, and each state. */
-export function listGoals(machine: AnyStateMachine): string[] {
-  return [
-    ...transitionsOf(machine).flatMap(({ name, event, ...transition }) => [
-      ...(isIdle(transition) ? [] : [`take ${name}`]),
-      ...(isReport(event) ? [`report ${event}`] : []),
-      ...(transition.guard === undefined || event === null ? [] : [`refuse ${name}`]),
-    ]),
-    ...statesOf(machine)
-      .filter((node) => canRest(node) && !isChoice(node))
-      .map((node) => `rest ${stateName(node)}`),
-  ];
+export function listGoals(machine: AnyStateMachine): SearchGoal[] {
+  const goals: SearchGoal[] = [];
+  for (const { name, event, ...transition } of transitionsOf(machine)) {
+    if (!isIdle(transition)) goals.push(['take', name]);
+    if (isReport(event)) goals.push(['report', event!]);
+    if (transition.guard !== undefined && event !== null) goals.push(['refuse', name]);
+  }
+  for (const node of statesOf(machine))
+    if (canRest(node) && !isChoice(node)) goals.push(['rest', stateName(node)]);
+  return goals;
 }
 
 /** What the paths of a search have done so far. The real machine and its chart give their goals the same names. */
@@ -33,7 +33,7 @@ export class Goals {
   mostDone = 0;
   readonly #model: AnyModel;
   readonly #taken = new Set<string>();
-  readonly #reached = new Set<string>();
+  readonly #reached = new Map<GoalKind, Set<string>>();
   readonly #progress = new Set<string>();
   /** With these sets, most steps need not compute the names of their states. */
   readonly #rested = new Set<ChartState>();
@@ -44,29 +44,28 @@ export class Goals {
   }
 
   has(kind: GoalKind, name: string): boolean {
-    return this.#reached.has(`${kind} ${name}`);
+    return this.#reached.get(kind)?.has(name) ?? false;
   }
 
-  includes(goal: string): boolean {
-    return this.#reached.has(goal);
+  #addNew([kind, name]: SearchGoal): boolean {
+    return addNew(this.#reached.get(kind) ?? this.#reached.getOrInsert(kind, new Set()), name);
   }
 
   /** Notes what a step has done, and returns the goals that no earlier step has reached. */
-  cover(visit: Visit, { taken, refused, microsteps, assumes }: Trace): string[] {
+  cover(visit: Visit, { taken, refused, microsteps, assumes }: Trace): SearchGoal[] {
     const { via, state, timing } = visit;
     if (timing === 'undrivable') return [];
-    const goals: string[] = [];
-    for (const one of taken) if (!isIdle(one)) goals.push(`take ${one.name}`);
+    const goals: SearchGoal[] = [];
+    for (const one of taken) if (!isIdle(one)) goals.push(['take', one.name]);
     for (const { source, event } of taken) this.#taken.add(`${source.id} ${event}`);
     // Eventless transitions are tried in every step, so it says little that one of their guards is assumed false.
     for (const { name, event } of refused)
-      if (event !== null || assumes.length === 0) goals.push(`refuse ${name}`);
+      if (event !== null || assumes.length === 0) goals.push(['refuse', name]);
     for (const nodes of microsteps)
-      for (const node of nodes)
-        if (addNew(this.#entered, node)) this.#reached.add(`enter ${stateName(node)}`);
+      for (const node of nodes) if (addNew(this.#entered, node)) this.#addNew(['enter', stateName(node)]);
     for (const node of [...pendingOf(state).last.passed, state].flatMap((one) => activeStates(one))) {
       const isAssumedStop = assumes.length > 0 && isChoice(node);
-      if (!isAssumedStop && addNew(this.#rested, node)) goals.push(`rest ${stateName(node)}`);
+      if (!isAssumedStop && addNew(this.#rested, node)) goals.push(['rest', stateName(node)]);
     }
     // A function may yield thousands of events.
     if (via !== null && isOpen(this.#model) && state.status !== 'error') {
@@ -74,16 +73,16 @@ export class Goals {
       const example =
         possible.indexOf(event) -
         possible.findIndex((one) => one.type === event.type && timerOf(one) === undefined);
-      if (example > 0 && timerOf(event) === undefined) goals.push(`example ${example} of ${event.type}`);
+      if (example > 0 && timerOf(event) === undefined) goals.push(['example', `${example} ${event.type}`]);
     }
-    if (isReport(via?.event.type)) goals.push(`report ${via!.event.type}`);
+    if (isReport(via?.event.type)) goals.push(['report', via!.event.type]);
     const failed = via !== null && state.status === 'error' ? endedChildOf(via.event.type) : undefined;
     if (via !== null && failed !== undefined) {
       const name = listChildren(via.from.state).find(({ id }) => id === failed)?.name ?? failed;
       if (!this.unhandled.has(name)) this.unhandled.set(name, visit);
-      goals.push(`stop ${name}`);
+      goals.push(['stop', name]);
     }
-    return [...goals.filter((goal) => addNew(this.#reached, goal)), ...this.coverEvent(visit)];
+    return [...goals.filter((goal) => this.#addNew(goal)), ...this.coverEvent(visit)];
   }
 
   /**
@@ -121,10 +120,11 @@ export class Goals {
   }
 
   /** With `all`, each type of event is a goal in each state of the chart. */
-  coverEvent({ via }: Visit): string[] {
+  coverEvent({ via }: Visit): SearchGoal[] {
     if (via === null || occasionOf(this.#model) !== 'any') return [];
-    const goal = `send ${JSON.stringify([via.from.state.value, via.event.type, timerOf(via.event) === undefined, via.isLate])}`;
-    return addNew(this.#reached, goal) ? [goal] : [];
+    const parts = [via.from.state.value, via.event.type, timerOf(via.event) === undefined, via.isLate];
+    const goal: SearchGoal = ['send', JSON.stringify(parts)];
+    return this.#addNew(goal) ? [goal] : [];
   }
 }
 

@@ -5,7 +5,7 @@ import { listChildren } from './children.ts';
 import { chooseTime, formatTime, runAtStart, tryTimes, withFixedReadings } from './clock.ts';
 import { isExample, isPromise, listAbandoned } from './events.ts';
 import { FieldValues } from './field-values.ts';
-import { addNew, countDone, Goals } from './goals.ts';
+import { addNew, countDone, Goals, type SearchGoal } from './goals.ts';
 import {
   listContexts,
   omitStamps,
@@ -33,7 +33,7 @@ export type Failure = {
 };
 
 /** The end of a path, and the goals that no earlier path has reached. */
-export type PathEnd = { readonly visit: Visit; readonly goals: readonly string[] };
+export type PathEnd = { readonly visit: Visit; readonly goals: readonly SearchGoal[] };
 
 /** A search that must be complete gets more states than one that only collects a suite. */
 export function getDefaultMaxStates({ invariants, all }: AnyModel): number {
@@ -113,7 +113,7 @@ export class Search {
   #zoneReturns = 0;
 
   /** @param sought goals after which the search may end; null to find every state */
-  constructor(model: SearchModel, runner: Runner, sought: readonly string[] | null = null) {
+  constructor(model: SearchModel, runner: Runner, sought: readonly SearchGoal[] | null = null) {
     const { inputs = [undefined], maxStates = getDefaultMaxStates(model) } = model;
     this.model = model;
     this.goals = new Goals(model);
@@ -133,7 +133,7 @@ export class Search {
     return this.#known.size;
   }
 
-  #run(sought: readonly string[] | null): void {
+  #run(sought: readonly SearchGoal[] | null): void {
     let maxWork = Math.max(this.#maxStates, getDefaultMaxStates(this.model)) * WORK_PER_STATE;
     for (const input of this.#inputs.keys()) this.#take({ input, depth: 0, via: null }, false);
     this.#expand(0, maxWork, sought);
@@ -145,11 +145,11 @@ export class Search {
   }
 
   /** Takes the steps of the visits from an index on, including those that it adds. */
-  #expand(first: number, maxWork: number, sought: readonly string[] | null): void {
+  #expand(first: number, maxWork: number, sought: readonly SearchGoal[] | null): void {
     for (let index = first; index < this.visits.length; index += 1) {
       const from = this.visits[index]!;
       // Beyond its limit, the search goes on only where it has found something new, to cover the rest of the chart.
-      const isSatisfied = sought?.every((goal) => this.goals.includes(goal)) ?? false;
+      const isSatisfied = sought?.every((goal) => this.goals.has(goal[0], goal[1])) ?? false;
       this.isCutOff ||= !isSatisfied && this.#work + 2 * this.values.characters > maxWork;
       if ((isSatisfied || this.isCutOff) && !this.#novel.has(from)) continue;
       for (const { id, name } of listChildren(from.state)) this.actorNames.add(id).add(name);
