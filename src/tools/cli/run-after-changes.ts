@@ -2,6 +2,7 @@ import { spawn } from 'node:child_process';
 import { type FSWatcher, readdirSync, watch } from 'node:fs';
 import { basename, dirname, join, resolve } from 'node:path';
 import { NamedTimers } from '../../core/platform/clock.ts';
+import { tryFiles } from '../util/try-files.ts';
 
 /** The names of modules, but not of those that `actorum charts` writes. */
 const MODULE = /(?<!\.xstate)\.[cm]?[jt]sx?$/;
@@ -39,16 +40,14 @@ export function watchModules(files: readonly string[], onChange: () => void): ()
   const watchers: FSWatcher[] = [];
   // A recursive watcher would also enter installed packages, so each folder has its own.
   const folders = new Set(files.map((file) => dirname(resolve(file))));
-  for (const folder of folders) {
-    try {
+  // A folder that cannot be read has no modules to import.
+  for (const folder of folders)
+    tryFiles(() => {
       watchers.push(watch(folder, notice));
       for (const entry of readdirSync(folder, { withFileTypes: true }))
         if (entry.isDirectory() && !/^\.|^node_modules$/.test(entry.name) && folders.size < MAX_FOLDERS)
           folders.add(join(folder, entry.name));
-    } catch {
-      // A folder that cannot be read has no modules to import.
-    }
-  }
+    });
   return () => {
     timers.clearAll();
     for (const watcher of watchers) watcher.close();

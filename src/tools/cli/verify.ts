@@ -17,6 +17,7 @@ import { show } from '../histories/json.ts';
 import { readHistory } from '../histories/parse.ts';
 import { openReport, writeReport } from '../report/file.ts';
 import { HistoryRecording } from '../report/recording.ts';
+import { tryFiles } from '../util/try-files.ts';
 import { checkAsRecorded } from '../workloads/checker-event.ts';
 import { WORKLOAD_NAMES, WORKLOADS } from '../workloads/index.ts';
 import { conclude, formatConclusion, judgeHistory, withConclusion } from '../workloads/verdict.ts';
@@ -212,12 +213,8 @@ function workloadOf(file: string): string {
 
 /** Whether two paths lead to one file, also through a link such as `store/latest`. */
 function isSameFile(...paths: [string, string]): boolean {
-  try {
-    const [a, b] = [statSync(paths[0], { bigint: true }), statSync(paths[1], { bigint: true })];
-    return a.dev === b.dev && a.ino === b.ino;
-  } catch {
-    return false;
-  }
+  const [a, b] = paths.map((path) => tryFiles(() => statSync(path, { bigint: true })));
+  return a !== undefined && a.dev === b?.dev && a.ino === b.ino;
 }
 
 function check(history: HistoryFile, options: NonNullable<ReturnType<typeof readOptions>>): HistoryVerdict {

@@ -28,19 +28,20 @@ export function createActorSession(
   let input = firstInput;
   const record = createStepRecord();
   let root: AnyActor | undefined;
+  const originalLogics = new WeakMap<AnyActor, AnyActorLogic>();
   const policy: HostPolicy = {
     ...createScheduler((delayMs, fire) => session.time.startTimer(delayMs, fire)),
     onCreate(actor) {
       if (parentOf(actor) === undefined) return;
       if (root === undefined) root = actor;
-      else actor.logic = toEndable(actor.logic);
+      else actor.logic = toEndable(originalLogics.getOrInsert(actor, actor.logic));
     },
     onStart(actor) {
       if (parentOf(actor) !== root) return;
-      const logic = Object.getPrototypeOf(Object.getPrototypeOf(actor.logic));
+      const logic = originalLogics.get(actor)!;
       const end = (status: string, field: string) => (value: unknown) =>
         post(actor, { type: END, status, result: { [field]: value } });
-      const name = logic.id === 'rpc' ? RPC : toChild(actor).name;
+      const name = 'id' in logic && logic.id === 'rpc' ? RPC : toChild(actor).name;
       if (isStub(logic)) calls.use(name);
       calls
         .start(name, actor.options.input, !isStub(logic))

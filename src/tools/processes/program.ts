@@ -3,6 +3,7 @@ import { basename, join, resolve } from 'node:path';
 import { prepareBytecodeFolder } from '../../core/platform/loader/cache.ts';
 import { builtModuleFile, packageRoot } from '../../core/platform/package.ts';
 import { UsageError } from '../../core/util/usage.ts';
+import { tryFiles } from '../util/try-files.ts';
 
 /** The program to start for each node. */
 export type Program = {
@@ -49,12 +50,11 @@ function isTypeScriptForNode(file: string): boolean {
 }
 
 function isExecutable(file: string): boolean {
-  try {
+  const isAllowed = tryFiles(() => {
     accessSync(file, constants.X_OK);
     return true;
-  } catch {
-    return false;
-  }
+  });
+  return isAllowed ?? false;
 }
 
 /**
@@ -93,15 +93,10 @@ const BEGINNING_BYTES = 256;
 
 /** The first bytes of a file as text; empty when it cannot be read. */
 function beginningOf(file: string): string {
-  try {
-    const fd = openSync(file, 'r');
-    try {
-      const bytes = Buffer.alloc(BEGINNING_BYTES);
-      return bytes.toString('utf8', 0, readSync(fd, bytes, 0, BEGINNING_BYTES, 0));
-    } finally {
-      closeSync(fd);
-    }
-  } catch {
-    return '';
-  }
+  const fd = tryFiles(() => openSync(file, 'r'));
+  if (fd === undefined) return '';
+  const bytes = Buffer.alloc(BEGINNING_BYTES);
+  const length = tryFiles(() => readSync(fd, bytes, 0, BEGINNING_BYTES, 0)) ?? 0;
+  closeSync(fd);
+  return bytes.toString('utf8', 0, length);
 }

@@ -18,6 +18,7 @@ import type { HistoryEvent } from '../histories/index.ts';
 import { htmlDocument } from '../html/document.ts';
 import { element, escaped } from '../html/markup.ts';
 import { PAGE_STYLE } from '../html/style.ts';
+import { tryFiles } from '../util/try-files.ts';
 import type { CombinedResults, RunResults } from './results.ts';
 
 /** Reads of large sets make a history longer than a string can be, so it is written in parts. */
@@ -38,12 +39,11 @@ export class ResultsDirectory {
     this.directory = join(root, name);
     writing('--store', root, () => makeDirectory(join(this.directory, 'node-logs')), 'directory');
     const latest = join(root, 'latest');
-    try {
+    // Some file systems have no symbolic links. The run does not need this one.
+    tryFiles(() => {
       rmSync(latest, { force: true });
       symlinkSync(name, latest);
-    } catch {
-      // Some file systems have no symbolic links. The run does not need this one.
-    }
+    });
   }
 
   /** The path of a file of this run. */
@@ -116,12 +116,12 @@ a { color: var(--accent); }
 `;
 
 /**
- * Writes the index of a store again. It never replaces another page of that name, and never hides a verdict by an error.
+ * Writes the index of a store again. It never replaces another page of that name, and a file's error never hides a verdict.
  * @returns the file; null if it was not written
  */
 export function writeIndex(root: string): string | null {
   const file = join(root, 'index.html');
-  try {
+  const written = tryFiles(() => {
     if (existsSync(file) && !readFileSync(file, 'utf8').includes(`<title>${TITLE}</title>`)) return null;
     const names = readdirSync(root).filter((name) => RUN_NAME.test(name));
     const shown = names.sort().reverse().slice(0, MAX_RUNS);
@@ -134,9 +134,8 @@ export function writeIndex(root: string): string | null {
     writeFileSync(draft, htmlDocument({ title: TITLE, style: STYLE, body }));
     renameSync(draft, file);
     return file;
-  } catch {
-    return null;
-  }
+  });
+  return written ?? null;
 }
 
 function entry(root: string, name: string): string {

@@ -117,17 +117,14 @@ function describeMessage(message: LoggedMessage): string {
   return `${src} → ${dest} ${type}${outcome} ${fieldsOf(message)}`.trimEnd();
 }
 
-/** The fields of the body besides its type and ids. Of a text that was cut, they are the rest of the text. */
+/** The fields of the body besides its type and ids. If the text was cut, or has no envelope, they are its rest. */
 function fieldsOf({ text: json }: LoggedMessage): string {
   try {
-    const {
-      type: _,
-      msg_id: __,
-      in_reply_to: ___,
-      ...fields
-    } = (fromJson(json) as { readonly body: JsonEvent }).body;
-    return Object.keys(fields).length === 0 ? '' : JSON.stringify(fields);
-  } catch {
-    return json.replace(/^.*?"body":\s*/, '').replace(/^{(?:"(?:type|msg_id|in_reply_to)": ?[^,]*, ?)*/, '{');
+    const body = (fromJson(json) as { readonly body?: Partial<JsonEvent> } | null)?.body ?? null;
+    const { type: _, msg_id: __, in_reply_to: ___, ...fields } = body ?? {};
+    if (body !== null) return Object.keys(fields).length === 0 ? '' : JSON.stringify(fields);
+  } catch (error) {
+    if (!(error instanceof SyntaxError)) throw error;
   }
+  return json.replace(/^.*?"body":\s*/, '').replace(/^{(?:"(?:type|msg_id|in_reply_to)": ?[^,]*, ?)*/, '{');
 }

@@ -56,10 +56,8 @@ export function drawingOf(chart: string, definition: string | undefined): Drawin
     // A definition that XState refuses has no drawing. The page still lists the states of its actors.
     Promise.resolve()
       .then(() => globalThis.drawDefinition?.(chart, definition))
-      .then((svg) => {
-        if (svg !== undefined) keep(svg);
-      })
-      .catch(() => {})
+      .catch(() => undefined)
+      .then((svg) => svg === undefined || keep(svg))
       .finally(() => {
         unfinished.delete(definition);
         tell();
