@@ -38,7 +38,8 @@ export function addOperatorRoutes(routes: RouteContext, node: ServedNode): void 
         const problem = node.executor.problem ?? findReplay(node) ?? node.actors.obstacle;
         if (problem !== null) throw unavailable(problem);
         if (status.leader === null) throw unavailable('this node knows no leader');
-        // A client asks about its slow attempts. A read would wait behind them, and make it repeat them.
+        // Clients probe here while their requests are slow. Skip the test read: it would queue behind those requests,
+        // and the client would retry them.
         if ('client' in (query as object)) return status;
         // Give up after `READY_MS`, because load balancers do not wait long for a readiness probe.
         const readiness = await Promise.race([checkReadiness(node), pause(READY_MS)]);

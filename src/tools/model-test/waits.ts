@@ -18,8 +18,8 @@ export function letTimePass(tour: Tour): Tour {
 }
 
 /**
- * Waits for each timer that a step has cancelled, until just before and just after each that is new, and for those that
- * go on. If there is none, it waits for one that should not exist.
+ * Waits until each timer is due that a step has cancelled, started or left running, and also until just before a new
+ * one is due. If there is no such timer, waits for the chart's longest delay, to expose a stray timer.
  */
 export function awaitTimers(before: TestPath, after: TestPath, from: Tour, longestDelayMs: number): Progress {
   const { nowMs, dueMs: running } = from.path.timed;

@@ -8,7 +8,7 @@ import type { Invocation, LogEvent, RecordedRun, Sent } from './recorded-run.ts'
  */
 export type Script = readonly Entry[];
 
-/** A message by its place in the run, because its fields change when earlier entries are removed. */
+/** Identifies a message by its origin. Its content would not do, because removing an earlier entry can change it. */
 export type MessageRef = {
   readonly src: string;
   readonly type: string;

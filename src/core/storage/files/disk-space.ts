@@ -116,8 +116,8 @@ export class DiskSpace {
   }
 
   /**
-   * Grows the ballast towards its full size, but leaves the space that recent writes have requested. It shrinks with the
-   * database's file rather than with the data, whose size changes at each checkpoint.
+   * Grows the ballast towards its full size, but leaves the space that recent writes have requested. The full size
+   * follows the database's file, because the size of the data changes at each checkpoint.
    */
   fillBallast(): void {
     if (this.#isFilling || this.runningShrinks > 0) return;

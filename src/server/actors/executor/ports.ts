@@ -53,7 +53,7 @@ export type Sandbox = {
    * @returns the reason for the interruption, or null if there was none
    */
   limit(run: () => void, limitMs?: number): UserCodeFault | null;
-  /** Returns the fault of the latest `as` call if it has passed the step timeout, and otherwise null. */
+  /** Returns a fault if the user code in the latest `as` call has run for longer than the step timeout, or else null. */
   readonly findOverrun?: () => UserCodeFault | null;
   /** Runs a function outside of the async context of its caller. */
   isolate(run: () => void): void;

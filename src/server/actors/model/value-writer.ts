@@ -259,7 +259,7 @@ export class ValueWriter {
     }
   }
 
-  /** Writes an actor's ref, or an object that the text already has. A view adds its JSON. */
+  /** Writes a reference to an actor, or to an object that was written earlier. In a view, the value's JSON is added. */
   #writeReference(head: readonly [tag: string, unknown], value: object, display: Display | undefined): void {
     if (!this.#isShown) {
       this.#text += this.#mark(JSON.stringify(head));

@@ -105,8 +105,8 @@ export class Compactor {
 }
 
 /**
- * Returns how many `DeletedBytes` may wait for a checkpoint. They also bound the memory that the deletions take until
- * then. An entry that exhausts the heap would end every node, and again at each restart.
+ * Returns how many `DeletedBytes` may wait for a checkpoint. Deletions take both disk space and memory until then, so the
+ * heap limits them, too: a log entry that exhausted the heap would crash every node, and again at each restart.
  */
 export function limitDeletions(disk: DiskUse, heapBytes: number): number {
   return Math.min(spaceForDeletions(disk), heapBytes);
