@@ -31,7 +31,7 @@ it('no reference calls the logic that it checks', () => {
   );
   const shared = files.flatMap((name) => {
     const source = readFileSync(`${import.meta.dirname}/${name}`, 'utf8');
-    const imports = [...source.matchAll(/^import \{([^}]*)\} from '[./]*machines\/(?!random\.ts)/gm)];
+    const imports = [...source.matchAll(/^import \{([^}]*)\} from '[./]*machines\/(?!util\/random\.ts)/gm)];
     const names = imports.flatMap(([, list]) => list!.split(',').map((one) => one.trim()));
     return names.filter((one) => !/^$|^type |Machine$/.test(one)).map((one) => `${name}: ${one}`);
   });
