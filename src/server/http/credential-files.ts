@@ -42,12 +42,19 @@ type Group = {
   salvage(): Partial<NodeCredentials> | null;
   /** Whether the files have changed since their contents were last taken into use. */
   isPending: boolean;
+  /** How many reads in a row have found the files unchanged. */
+  equalReads: number;
   /** Why the changed files are not in use; null if they have no known fault. */
   fault: string | null;
 };
 
 /** The files are polled, because file watchers miss swapped symbolic links and changes on network file systems. */
 const POLL_MS = 1000;
+/**
+ * How many further reads must find the same contents before they apply. The first half of a file can be valid by itself,
+ * and `COMMAND > FILE` leaves the file empty for as long as the command takes.
+ */
+const SETTLING_READS = { written: 1, empty: 5 } as const;
 const DAY_MS = 24 * 60 * 60 * 1000;
 /** The log warns in the last fifth of a certificate's lifetime, and at most this long before its end. */
 const WARNING_MS = 14 * DAY_MS;
@@ -76,7 +83,7 @@ export class CredentialFiles implements Live<NodeCredentials> {
       this.#add(
         [tokens],
         () => ({ tokens: parseTokens(tokens, needsAdminToken) }),
-        () => salvageTokens(tokens),
+        () => salvageTokens(tokens, needsAdminToken ? listAdminTokens(this.current.tokens) : []),
       );
     this.#expiries = listExpiries(this.current);
   }
@@ -99,7 +106,7 @@ export class CredentialFiles implements Live<NodeCredentials> {
 
   /**
    * Reads the files, and uses those that have changed and are valid. It logs faults, and never rejects.
-   * @param time `when settled` waits for a second equal read, because the first half of a file can be valid by itself
+   * @param time `when settled` waits for `SETTLING_READS`
    */
   reload(log: Logger, time: ReloadTime): Promise<void> {
     // If a signal's read overlapped with a poll's, the older content could arrive last.
@@ -111,13 +118,15 @@ export class CredentialFiles implements Live<NodeCredentials> {
     for (const group of this.#groups) {
       const hasChanged = (await Promise.all(group.files.map((file) => file.refresh()))).includes(true);
       group.isPending ||= hasChanged;
-      if (group.isPending && (time === 'now' || !hasChanged)) this.#replace(group, log);
+      group.equalReads = hasChanged ? 0 : group.equalReads + 1;
+      const neededReads = SETTLING_READS[group.files.some(({ text }) => text === '') ? 'empty' : 'written'];
+      if (group.isPending && (time === 'now' || group.equalReads >= neededReads)) this.#replace(group, log);
     }
   }
 
   #add(files: Group['files'], parse: Group['parse'], salvage: Group['salvage'] = () => null): void {
     this.current = { ...this.current, ...parse() };
-    this.#groups.push({ files, parse, salvage, isPending: false, fault: null });
+    this.#groups.push({ files, parse, salvage, isPending: false, equalReads: 0, fault: null });
   }
 
   #replace(group: Group, log: Logger): void {
@@ -227,9 +236,19 @@ function parseTokens(file: CredentialFile, needsAdminToken: boolean): readonly C
   );
 }
 
-/** A fault in a token file must not keep a removed token alive. Only an error of the read says nothing about tokens. */
-function salvageTokens({ text }: CredentialFile): Partial<NodeCredentials> | null {
-  return text === null ? null : { tokens: readTokenLines(text).tokens };
+/**
+ * A fault in a token file must not keep a removed token alive. Only an error of the read says nothing about tokens.
+ * @param peerTokens the admin tokens with which the peers connect. If the valid lines have no admin token, those that
+ *   still begin a line stay, because one typo in a shared file would otherwise stop the whole cluster
+ */
+function salvageTokens(file: CredentialFile, peerTokens: readonly string[]): Partial<NodeCredentials> | null {
+  if (file.text === null) return null;
+  const { tokens } = readTokenLines(file.text);
+  if (listAdminTokens(tokens).length > 0) return { tokens };
+  const firstWords = file.text.split('\n').map((line) => line.trim().split(/\s/)[0]);
+  const kept = peerTokens.filter((text) => firstWords.includes(text));
+  const others = tokens.filter(({ text }) => !kept.includes(text));
+  return { tokens: [...others, ...kept.map((text): ClientToken => ({ text, rights: 'admin' }))] };
 }
 
 export function listAdminTokens(tokens: NodeCredentials['tokens']): readonly string[] {
