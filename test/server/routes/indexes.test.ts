@@ -115,6 +115,26 @@ it('finds what a scan of all actors finds, after any steps, in pages and with ot
   );
 });
 
+// PostgreSQL reads the groups of actors before their rows, and missed an actor that entered a new group in between.
+it('lists an actor that keeps changing its status, with and without a lookup', async () => {
+  const nodes = await ownNodes(account(OWNER));
+  await set(nodes, 'a', { owner: 'ada' });
+  await lookUp(nodes, 'where.owner=ada');
+  const actor = nodes.client.actor('account', 'a');
+  let isChanging = true;
+  const change = async () => {
+    for (const round of range(30)) await (round % 2 === 0 ? actor.pause() : actor.resume());
+    isChanging = false;
+  };
+  const seen = new Set<string>();
+  const list = async (query: string) => {
+    while (isChanging) seen.add(`${query}: ${await lookUp(nodes, query)}`);
+  };
+  const queries = ['', 'where.owner=ada'];
+  await Promise.all([change(), ...[...queries, ...queries].map(list)]);
+  expect([...seen].sort()).toEqual([': a', 'where.owner=ada: a']);
+});
+
 it('backfills an index that a deploy adds or changes, and never returns partial results', async () => {
   const nodes = await ownNodes(account(OWNER));
   const { client, ask, restart } = nodes;

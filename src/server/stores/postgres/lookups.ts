@@ -40,9 +40,32 @@ export function decodeGroup({ content, summary, count }: GroupColumns): Group {
   return { ...(fromJson(content) as ActorSummary), summary, count };
 }
 
-// SQL for one page of an index lookup. The first result row also carries the actor counts, so that they come from the
-// same snapshot; its other columns are null if no actor matches. The entries under a prefix P lie between "P/" and
-// "P0", because "0" follows "/" in ASCII.
+/** SQL for a column that has the groups of type `$1` in the first row of a page, so that both come from one snapshot. */
+export const selectPageGroups = (order: string): string =>
+  `case when row_number() over (order by ${order}) = 1 then (select coalesce(json_agg(g), '[]') from (${SELECT_GROUPS}) g) end as groups`;
+
+/** A row of a page. If no actor matches, the page has one row, in which all columns except `groups` are null. */
+export type PageRow = ActorColumns & {
+  readonly fits: boolean | null;
+  readonly groups: readonly GroupColumns[] | null;
+};
+
+/** Returns the matching groups that have appeared since `expected` was read. A page must be read again with them. */
+export function findMissedGroups(
+  rows: readonly PageRow[],
+  filter: ActorFilter,
+  expected: readonly Group[],
+): readonly Group[] {
+  const summaries = new Set(expected.map(({ summary }) => summary));
+  return groupsOf(rows).filter((group) => matchesFilter(filter, group) && !summaries.has(group.summary));
+}
+
+function groupsOf([first]: readonly PageRow[]): readonly Group[] {
+  return (first?.groups ?? []).map(decodeGroup);
+}
+
+// SQL for one page of an index lookup. The entries under a prefix P lie between "P/" and "P0", because "0" follows "/"
+// in ASCII.
 const LOOKUP = `
   with page as (
     select e.id from unnest($2::text[]) g (prefix), lateral (
@@ -55,10 +78,8 @@ const LOOKUP = `
     from page, lateral (select * from $schema.actor_rows where name = $1 || page.id offset 0) a)
   select name, index, since_ms, due_ms, needs_recovery, fits, listing,
     ${selectTexts('intact_text', '$5 and fits')},
-    case when row_number() over (order by name) = 1 then (select coalesce(json_agg(g), '[]') from (${SELECT_GROUPS}) g) end as groups
+    ${selectPageGroups('name')}
   from (select) one left join found on true order by name`;
-
-type Row = ActorColumns & { readonly fits: boolean | null; readonly groups: readonly GroupColumns[] | null };
 
 /**
  * Lists the actors that match the first condition of `filter.where`.
@@ -75,13 +96,17 @@ export async function lookUp(
   const prefix = nameOf(type.name, '');
   const fields = listFieldPrefixes(prefix, filter.where[0]!);
   const prefixes = fields.flatMap((field) => expected.map(({ summary }) => field + summary));
-  const rows = await query<Row>(LOOKUP, toText(prefix), prefixes, toText(after ?? ''), limit + 1, withRows);
-  const groups = (rows[0]?.groups ?? []).map(decodeGroup);
+  const rows = await query<PageRow>(
+    LOOKUP,
+    toText(prefix),
+    prefixes,
+    toText(after ?? ''),
+    limit + 1,
+    withRows,
+  );
   const names = filter.where.map(({ name }) => name);
-  requireFilled(type, names, groups);
-  const summaries = new Set(expected.map(({ summary }) => summary));
-  // Repeat the lookup if a new actor group has appeared since `expected` was read, or its actors would be missed.
-  const missed = groups.filter((group) => matchesFilter(filter, group) && !summaries.has(group.summary));
+  requireFilled(type, names, groupsOf(rows));
+  const missed = findMissedGroups(rows, filter, expected);
   if (missed.length > 0)
     return lookUp(query, type, filter, { after, limit, withRows }, [...expected, ...missed]);
   const found = rows.filter(({ fits }) => fits !== null);

@@ -9,6 +9,7 @@ import {
   matchesFilter,
   PAGE_CHARACTERS,
 } from '../../actors/actor-service.ts';
+import type { ActorType } from '../../actors/model/actor-types.ts';
 import { nameOf } from '../../actors/model/record.ts';
 import type { OwnerDependencies } from '../../actors/owner/ports.ts';
 import {
@@ -29,11 +30,14 @@ import { type Database, DatabaseFailure, isCorruption, type Query } from './data
 import {
   decodeGroup,
   decodeListed,
+  findMissedGroups,
   type Group,
   type GroupColumns,
   lookUp,
+  type PageRow,
   SELECT_GROUPS,
   type Select,
+  selectPageGroups,
 } from './lookups.ts';
 import { readUsedUpRates } from './permits.ts';
 import { type ActorColumns, decodeRowColumns, decodeStepColumns, partitionOf, toText } from './rows.ts';
@@ -118,41 +122,12 @@ export function openReads(database: Database, read: Query, deps: ReadDependencie
 
     findDeletion: openDeletionRead(query),
 
-    async list(type, filter, { after, limit, withRows }) {
-      const [prefix, groups, { beforeMs, where }] = [
-        nameOf(type, ''),
-        await readGroups(query, type, filter),
-        filter,
-      ];
-      const actorType = deps.types.get(type)!;
-      if (where !== undefined)
-        return lookUp(query, actorType, { ...filter, where }, { after, limit, withRows }, groups);
-      const [, afterMs = 0, afterId = ''] =
-        (beforeMs === undefined ? ['', 0, after ?? ''] : after?.match(/^(\d{1,16})\/(.*)$/s)) ?? [];
-      const order = beforeMs === undefined ? 'name' : 'since_ms, name';
-      const range = beforeMs === undefined ? 'name > $3' : '(since_ms, name) > ($4, $3) and since_ms <= $5';
-      const rows = await query<ActorColumns & { fits: boolean }>(
-        `select name, index, since_ms, due_ms, needs_recovery, fits, listing,
-           ${withRows ? selectTexts('intact_text', 'fits') : 'null'}
-         from (
-           select *, ${earlier(withRows ? TEXT_BYTES : '0', order)} <= ${PAGE_CHARACTERS} as fits
-           from (
-             select a.* from unnest($1::text[]) g (summary), lateral (
-               select * from $schema.actor_rows where summary = g.summary collate "C" and ${range} order by ${order} limit $2) a
-             order by ${order} limit $2) page) sized
-         order by ${order}`,
-        groups.map(({ summary }) => summary),
-        limit + 1,
-        toText(prefix + afterId),
-        ...(beforeMs === undefined ? [] : [afterMs, beforeMs]),
-      );
-      const page = rows.slice(0, limit).filter(({ fits }) => fits);
-      const items = page.map((columns) => {
-        const found = decodeListed(actorType, columns, withRows);
-        if (beforeMs === undefined) return found;
-        return { ...found, position: `${timeField(columns.since_ms)}/${found.actor.id}` };
-      });
-      return { items, hasMore: rows.length > page.length, index: 0 };
+    async list(type, filter, options) {
+      const [actorType, { where }] = [deps.types.get(type)!, filter];
+      const groups = await readGroups(query, type, filter);
+      return where === undefined
+        ? listGroups(query, actorType, filter, options, groups)
+        : lookUp(query, actorType, { ...filter, where }, options, groups);
     },
 
     async messages(after, limit) {
@@ -190,6 +165,50 @@ export function openReads(database: Database, read: Query, deps: ReadDependencie
       return { groups: counts.filter(({ count }) => count > 0), index: 0 };
     },
   };
+}
+
+/**
+ * Lists the actors that match a filter without `where`.
+ * @param expected the groups that matched the filter in an earlier query
+ */
+async function listGroups(
+  query: Select,
+  type: ActorType,
+  filter: ActorFilter,
+  options: Parameters<ActorService['list']>[2],
+  expected: readonly Group[],
+): ReturnType<ActorService['list']> {
+  const [prefix, { beforeMs }, { after, limit, withRows }] = [nameOf(type.name, ''), filter, options];
+  const [, afterMs = 0, afterId = ''] =
+    (beforeMs === undefined ? ['', 0, after ?? ''] : after?.match(/^(\d{1,16})\/(.*)$/s)) ?? [];
+  const order = beforeMs === undefined ? 'name' : 'since_ms, name';
+  const range = beforeMs === undefined ? 'name > $4' : '(since_ms, name) > ($5, $4) and since_ms <= $6';
+  const rows = await query<PageRow>(
+    `select name, index, since_ms, due_ms, needs_recovery, fits, listing,
+       ${withRows ? selectTexts('intact_text', 'fits') : 'null'}, ${selectPageGroups(order)}
+     from (select) one left join (
+       select *, ${earlier(withRows ? TEXT_BYTES : '0', order)} <= ${PAGE_CHARACTERS} as fits
+       from (
+         select a.* from unnest($2::text[]) g (summary), lateral (
+           select * from $schema.actor_rows where summary = g.summary collate "C" and ${range} order by ${order} limit $3) a
+         order by ${order} limit $3) page) sized on true
+     order by ${order}`,
+    toText(prefix),
+    expected.map(({ summary }) => summary),
+    limit + 1,
+    toText(prefix + afterId),
+    ...(beforeMs === undefined ? [] : [afterMs, beforeMs]),
+  );
+  const missed = findMissedGroups(rows, filter, expected);
+  if (missed.length > 0) return listGroups(query, type, filter, options, [...expected, ...missed]);
+  const found = rows.filter(({ fits }) => fits !== null);
+  const page = found.slice(0, limit).filter(({ fits }) => fits);
+  const items = page.map((columns) => {
+    const listed = decodeListed(type, columns, withRows);
+    if (beforeMs === undefined) return listed;
+    return { ...listed, position: `${timeField(columns.since_ms)}/${listed.actor.id}` };
+  });
+  return { items, hasMore: found.length > page.length, index: 0 };
 }
 
 async function readGroups(query: Select, type: string, filter: ActorFilter): Promise<readonly Group[]> {
