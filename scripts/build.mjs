@@ -12,10 +12,10 @@ import {
   statSync,
   writeFileSync,
 } from 'node:fs';
-import { basename, dirname, join, relative } from 'node:path';
+import { basename, dirname, join, posix, relative } from 'node:path';
 import * as esbuild from 'esbuild';
 import { checkedXState } from './checked-xstate.mjs';
-import { buildPages } from './pages.mjs';
+import { buildConsole, buildPages } from './pages.mjs';
 
 // The first `npx actorum` in a clone runs `prepare` once more. The build exists already.
 const { npm_command: npm, npm_lifecycle_event: step } = process.env;
@@ -135,41 +135,48 @@ const latePino = {
   },
 };
 
-/** The files of rxjs, by the names that its index exports. */
-const RXJS_FILES = new Map(
-  [
-    ...readFileSync('node_modules/rxjs/dist/esm/index.js', 'utf8').matchAll(
-      /^export \{(.*)\} from '\.(.*)'/gm,
+/** Returns the files behind an index, by the names that it exports. `folder` is how an import names its folder. */
+function listFilesBehind(index, folder) {
+  const statements = [...readFileSync(index, 'utf8').matchAll(/^export \{([^}]*)\} from '(\..*)'/gm)];
+  return new Map(
+    statements.flatMap(([, names, file]) =>
+      names.match(/\w+/g).map((name) => [name, posix.join(folder, file)]),
     ),
-  ].flatMap(([, names, file]) => names.match(/\w+/g).map((name) => [name, `rxjs${file}`])),
-);
+  );
+}
+
+const RXJS_FILES = listFilesBehind('node_modules/rxjs/dist/esm/index.js', 'rxjs');
 
 /**
- * The index of rxjs loads 220 files, which takes Node 0.2 s. So the modules import only the files that they use.
- * The client keeps the index, because it also runs in browsers, where an import map names it.
+ * Lets the modules import only the files that they use, in place of an index. That of rxjs loads 220 files, which takes
+ * Node 0.2 s. Through an index of the base, the executor and each command would load all that any part of the server
+ * uses. The client keeps the index of rxjs, because it also runs in browsers, where an import map names it.
  */
-const partsOfRxjs = {
-  name: 'parts-of-rxjs',
+const partsOfIndexes = ({ inBrowser }) => ({
+  name: 'parts-of-indexes',
   setup: ({ onLoad }) =>
-    onLoad({ filter: /\.ts$/ }, ({ path }) => {
+    onLoad({ filter: /\.tsx?$/ }, ({ path }) => {
       if (/^(client[/\\]|core[/\\]util[/\\]abort\.ts$)/.test(relative('src', path))) return undefined;
       const contents = readFileSync(path, 'utf8').replace(
-        /^import \{([^}]*)\} from 'rxjs';/m,
-        (whole, list) => {
+        /^import \{([^}]*)\} from '(rxjs|(?:\.\.\/)+(?:machines|core|tools)\/[\w/-]*index\.ts)';/gm,
+        (whole, list, index) => {
+          if (inBrowser && index === 'rxjs') return whole;
+          const files =
+            index === 'rxjs' ? RXJS_FILES : listFilesBehind(join(dirname(path), index), dirname(index));
           const names = list
             .split(',')
             .map((name) => name.trim())
             .filter((name) => !/^(type |$)/.test(name));
           const imports = names.map(
-            (name) => `import { ${name} } from '${RXJS_FILES.get(name.split(' ')[0]) ?? 'rxjs'}';`,
+            (name) => `import { ${name} } from '${files.get(name.split(' ')[0]) ?? index}';`,
           );
           // The line breaks stay, so that source maps name the right lines.
           return imports.join(' ') + whole.replace(/./g, '');
         },
       );
-      return { contents, loader: 'ts' };
+      return { contents, loader: 'default' };
     }),
-};
+});
 
 /** Replaces the module that reads the SQL migrations with their texts. */
 const inlineMigrations = {
@@ -228,7 +235,7 @@ await build({
   entryPoints: sharingModules,
   packages: 'external',
   splitting: true,
-  plugins: [checkedXState, absentServer, inlineMigrations, partsOfRxjs],
+  plugins: [checkedXState, absentServer, inlineMigrations, partsOfIndexes({ inBrowser: false })],
 });
 
 /** Adds the files that Jest and Next.js need to load the client and the server. */
@@ -278,7 +285,9 @@ for (const name of readdirSync('dist')) {
   if (/\.js(\.map)?$/.test(name) && !written.has(name) && !name.endsWith('-page.js')) rmSync(`dist/${name}`);
 }
 
-await buildPages(build, withServer);
+await buildPages(build);
+if (withServer)
+  await buildConsole((options) => build({ ...options, plugins: [partsOfIndexes({ inBrowser: true })] }));
 
 writeFileSync(
   'dist/LICENSES.txt',

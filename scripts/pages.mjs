@@ -12,23 +12,26 @@ const CHARTS = 'docs/charts';
 /** A function with its docstring, or any other line. */
 const FUNCTION_OR_LINE = /^(?:\/\*\*(?:(?!\*\/).)*\*\/\n)?(?:export )?function (\w+)\(.*?^\}$|^[^\n]+/gms;
 const RAFT_OVERVIEW = JSON.stringify(readFileSync(`${CHARTS}/raft-overview.svg`, 'utf8'));
+const charts = () => ({ CHART_DRAWINGS: JSON.stringify(drawings()), RAFT_OVERVIEW });
 
 /**
  * Builds dist/report-page.js, and dist/inspect-page.json: the live view with the
  * drawings of our charts, and the script that draws other charts, which is much larger.
  * @param build esbuild's function
  */
-export async function buildPages(build, withConsole) {
+export async function buildPages(build) {
   writeFileSync('dist/report-page.js', await bundleOf(build, 'src/tools/report/page/main.ts', {}));
-  const charts = { CHART_DRAWINGS: JSON.stringify(drawings()), RAFT_OVERVIEW };
-  const script = await bundleOf(build, `${PAGE}/main.tsx`, charts);
+  const script = await bundleOf(build, `${PAGE}/main.tsx`, charts());
   const drawing = await bundleOf(build, `${PAGE}/draw.ts`, {});
   const page = pageOf([PAGE], script, drawing);
   const [start, end] = page.split('/*DRAWING*/');
   writeFileSync('dist/inspect-page.json', JSON.stringify({ start, drawing, end }));
   await buildPlayPage(build);
-  if (!withConsole) return;
-  const own = await bundleOf(build, `${CONSOLE}/main.tsx`, charts);
+}
+
+/** Builds dist/console.html.gz. */
+export async function buildConsole(build) {
+  const own = await bundleOf(build, `${CONSOLE}/main.tsx`, charts());
   // Nodes send this file as it is.
   writeFileSync('dist/console.html.gz', gzipSync(pageOf([PAGE, CONSOLE], own)));
 }

@@ -9,9 +9,7 @@
 
 import { fileURLToPath } from 'node:url';
 import type { Machines } from '../client/wire/machine-types.ts';
-import { hasRealTimers } from '../core/platform/clock.ts';
-import { isBuilding } from '../core/platform/launcher.ts';
-import { createLogger, type Logger } from '../core/platform/log.ts';
+import { createLogger, hasRealTimers, isBuilding, type Logger } from '../core/platform/index.ts';
 import {
   bindCalls,
   buildActorTypes,
@@ -30,7 +28,7 @@ import { formatHostAndPort } from './transport/sockets.ts';
 
 export type { ActorSnapshot } from '../client/snapshots.ts';
 export type { MachineOf, Machines, StatePath, System } from '../client/wire/machine-types.ts';
-export type { LogFormat, LogLevel } from '../core/platform/log.ts';
+export type { LogFormat, LogLevel } from '../core/platform/index.ts';
 export type { ErrorOrigin, OnError } from './actors/executor/ports.ts';
 export type { DurableMeta } from './actors/model/actor-types.ts';
 export type { IndexFunction } from './actors/model/indexes.ts';

@@ -1,7 +1,5 @@
 import type { Observable } from 'rxjs';
-import type { Json } from '../../../machines/util/json.ts';
-import type { JsonText } from '../../../machines/util/json-text.ts';
-import { fromJson } from '../../../machines/util/parse-json.ts';
+import { fromJson, type Json, type JsonText } from '../../../machines/util/index.ts';
 import {
   type CountGroup,
   FILTER_NAMES,
@@ -11,7 +9,7 @@ import {
   type ListItem,
   type StateSummary,
 } from '../../client/wire/actor-lists.ts';
-import type { ClusterFormat } from '../../core/wire/format.ts';
+import type { ClusterFormat } from '../../core/wire/index.ts';
 import type { ActorRow, ActorSummary, OutboxMessage } from '../wire/actor-changes.ts';
 import type { FieldCondition } from '../wire/index-entries.ts';
 import type { ActorOperation, ClientOutcome } from '../wire/operations.ts';

@@ -10,10 +10,15 @@ import Fastify, {
 import type { Registry } from 'prom-client';
 import { ERROR } from '../../../machines/error-codes.ts';
 import { RICH_JSON } from '../../client/wire/rich-json.ts';
-import { monotonicMs, NamedTimers, pollUntil, yieldToEventLoop } from '../../core/platform/clock.ts';
-import type { Logger } from '../../core/platform/log.ts';
-import type { Timers } from '../../core/runtime/ports.ts';
-import { decodeText } from '../../core/util/utf8.ts';
+import {
+  type Logger,
+  monotonicMs,
+  NamedTimers,
+  pollUntil,
+  yieldToEventLoop,
+} from '../../core/platform/index.ts';
+import type { Timers } from '../../core/runtime/index.ts';
+import { decodeText } from '../../core/util/index.ts';
 import type { ActorService } from '../actors/actor-service.ts';
 import {
   type AccessOptions,

@@ -1,7 +1,7 @@
 import type { FastifyRequest } from 'fastify';
 import * as v from 'valibot';
 import { ERROR } from '../../../machines/error-codes.ts';
-import type { ClusterFormat } from '../../core/wire/format.ts';
+import type { ClusterFormat } from '../../core/wire/index.ts';
 import type { ActorService } from '../actors/actor-service.ts';
 import { parseBody } from '../actors/model/bodies.ts';
 import { parseFlag } from '../http/headers.ts';

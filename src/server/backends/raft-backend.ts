@@ -1,4 +1,4 @@
-import { ClusterFormat, FORMAT } from '../../core/wire/format.ts';
+import { ClusterFormat, FORMAT } from '../../core/wire/index.ts';
 import { type ActorService, takePage } from '../actors/actor-service.ts';
 import { BackupAbortedError, type BackupStore } from '../actors/backup-store.ts';
 import { nameOf } from '../actors/model/record.ts';

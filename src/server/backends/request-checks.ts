@@ -1,7 +1,6 @@
 import type { FastifyRequest } from 'fastify';
 import { interval } from 'rxjs';
-import { freshSeed } from '../../core/platform/entropy.ts';
-import { fingerprintToken, includesRights, type Rights } from '../../core/platform/token.ts';
+import { fingerprintToken, freshSeed, includesRights, type Rights } from '../../core/platform/index.ts';
 import type { ActorService } from '../actors/actor-service.ts';
 import { type AccessOptions, checkToken, findToken } from '../http/access.ts';
 import type { AuditCaller, AuditLog } from '../http/audit-log.ts';

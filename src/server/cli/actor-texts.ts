@@ -4,9 +4,9 @@ import { RequestFailed } from '../../client/request-failed.ts';
 import type { ActorSnapshot, DetailedSnapshot, HistoryStep, OpenInvocation } from '../../client/snapshots.ts';
 import type { BulkResult } from '../../client/wire/actor-lists.ts';
 import { plainText } from '../../client/wire/rich-json.ts';
-import { utcText, wallMs } from '../../core/platform/clock.ts';
-import { stateText } from '../../core/runtime/plain-data.ts';
-import { counted, formatNumber, innerFrames, shortened } from '../../core/util/format.ts';
+import { utcText, wallMs } from '../../core/platform/index.ts';
+import { stateText } from '../../core/runtime/index.ts';
+import { counted, formatNumber, innerFrames, shortened } from '../../core/util/index.ts';
 import { isInternal } from '../../core/xstate/events.ts';
 import { describeWait } from '../util/wait-text.ts';
 

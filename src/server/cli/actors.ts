@@ -1,6 +1,6 @@
 import { once } from 'node:events';
 import { REPAIR_NAMES, REPAIRS, STATUSES } from '../../../machines/server/actor-requests.ts';
-import { fromJson } from '../../../machines/util/parse-json.ts';
+import { fromJson } from '../../../machines/util/index.ts';
 import type { ActorState, ClusterActor } from '../../client/actor.ts';
 import type { ActorFilter } from '../../client/actor-list.ts';
 import { Cluster } from '../../client/cluster.ts';
@@ -18,13 +18,10 @@ import {
   pickFilters,
 } from '../../client/wire/actor-lists.ts';
 import { plainText } from '../../client/wire/rich-json.ts';
-import { type HttpAddress, readHttpAddress } from '../../core/platform/http-address.ts';
-import { fetchTrusting, requestJson } from '../../core/platform/request-json.ts';
-import { stateText } from '../../core/runtime/plain-data.ts';
-import { formatNumber, shortened } from '../../core/util/format.ts';
-import { toStateValue } from '../../core/util/state-paths.ts';
-import { UsageError } from '../../core/util/usage.ts';
-import { findJsonFault, isFields } from '../../core/wire/values.ts';
+import { fetchTrusting, type HttpAddress, readHttpAddress, requestJson } from '../../core/platform/index.ts';
+import { stateText } from '../../core/runtime/index.ts';
+import { formatNumber, shortened, toStateValue, UsageError } from '../../core/util/index.ts';
+import { findJsonFault, isFields } from '../../core/wire/index.ts';
 import {
   actionOf,
   choice,
@@ -34,11 +31,12 @@ import {
   helpList,
   integer,
   number,
+  ProgressLine,
   parse,
   tlsCaOption,
   tokenFileOption,
-} from '../../tools/cli/command.ts';
-import { ProgressLine, warnAs } from '../../tools/cli/terminal.ts';
+  warnAs,
+} from '../../tools/cli/index.ts';
 import { DEFAULTS } from '../options/node-options.ts';
 import { DURATIONS, durationOf } from '../util/duration.ts';
 import * as texts from './actor-texts.ts';

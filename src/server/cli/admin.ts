@@ -1,5 +1,4 @@
-import { readHttpAddress } from '../../core/platform/http-address.ts';
-import { requestJson } from '../../core/platform/request-json.ts';
+import { readHttpAddress, requestJson } from '../../core/platform/index.ts';
 import {
   AdminError,
   type AdminTransport,
@@ -10,10 +9,9 @@ import {
   type Members,
   type MembershipChange,
   transferLeadership,
-} from '../../core/replica/membership-changes.ts';
-import { formatBytes } from '../../core/util/format.ts';
-import { isUsageError, UsageError } from '../../core/util/usage.ts';
-import { isFields } from '../../core/wire/values.ts';
+} from '../../core/replica/index.ts';
+import { formatBytes, isUsageError, UsageError } from '../../core/util/index.ts';
+import { isFields } from '../../core/wire/index.ts';
 import {
   actionOf,
   command,
@@ -24,8 +22,8 @@ import {
   seconds,
   tlsCaOption,
   tokenFileOption,
-} from '../../tools/cli/command.ts';
-import { warnAs } from '../../tools/cli/terminal.ts';
+  warnAs,
+} from '../../tools/cli/index.ts';
 import { httpTransport, identifyStore } from '../stores/raft/admin-transport.ts';
 import type { RecoverOptions } from './recover.ts';
 

@@ -2,17 +2,27 @@ import { createReadStream, createWriteStream, existsSync, renameSync, rmSync, st
 import { dirname } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { pipeline } from 'node:stream/promises';
-import { fromJson, parseJson } from '../../../machines/util/parse-json.ts';
-import { monotonicMs, sleep } from '../../core/platform/clock.ts';
-import { freshSeed } from '../../core/platform/entropy.ts';
-import { type HttpAddress, readHttpAddress } from '../../core/platform/http-address.ts';
-import { openRequest, requestJson } from '../../core/platform/request-json.ts';
-import { syncDirectory } from '../../core/storage/files/journal-file.ts';
-import { counted } from '../../core/util/format.ts';
-import { UsageError, unwritable } from '../../core/util/usage.ts';
-import { isFields } from '../../core/wire/values.ts';
-import { command, type Given, parse, tlsCaOption, tokenFileOption } from '../../tools/cli/command.ts';
-import { ProgressLine } from '../../tools/cli/terminal.ts';
+import { fromJson, parseJson } from '../../../machines/util/index.ts';
+import {
+  freshSeed,
+  type HttpAddress,
+  monotonicMs,
+  openRequest,
+  readHttpAddress,
+  requestJson,
+  sleep,
+} from '../../core/platform/index.ts';
+import { syncDirectory } from '../../core/storage/files/index.ts';
+import { counted, UsageError, unwritable } from '../../core/util/index.ts';
+import { isFields } from '../../core/wire/index.ts';
+import {
+  command,
+  type Given,
+  ProgressLine,
+  parse,
+  tlsCaOption,
+  tokenFileOption,
+} from '../../tools/cli/index.ts';
 import { findNameInBackup } from '../actors/model/spelling.ts';
 import { type BackupContent, BackupReader } from '../routes/backup-file.ts';
 import { TransferSize } from '../util/transfer-size.ts';

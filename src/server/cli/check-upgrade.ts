@@ -1,9 +1,9 @@
 import { ActorList, type ListedActor } from '../../client/actor-list.ts';
 import type { ClientConnection } from '../../client/connection.ts';
 import { pagesOf } from '../../client/reads.ts';
-import { wallMs } from '../../core/platform/clock.ts';
-import { counted, formatNumber } from '../../core/util/format.ts';
-import { ProgressLine } from '../../tools/cli/terminal.ts';
+import { wallMs } from '../../core/platform/index.ts';
+import { counted, formatNumber } from '../../core/util/index.ts';
+import { ProgressLine } from '../../tools/cli/index.ts';
 import type { Sandbox } from '../actors/executor/ports.ts';
 import { openSandbox } from '../actors/executor/sandbox.ts';
 import { ActorTypes } from '../actors/model/actor-types.ts';

@@ -1,9 +1,7 @@
 import { type ChildProcess, fork } from 'node:child_process';
 import { once } from 'node:events';
-import { sleep } from '../../core/platform/clock.ts';
-import { requestJson } from '../../core/platform/request-json.ts';
-import { isToken } from '../../core/platform/token.ts';
-import { isUsageError } from '../../core/util/usage.ts';
+import { isToken, requestJson, sleep } from '../../core/platform/index.ts';
+import { isUsageError } from '../../core/util/index.ts';
 import { UNLIMITED } from '../http/authorization.ts';
 import type { HostAndPort } from '../transport/sockets.ts';
 import { loadServer } from './load-server.ts';

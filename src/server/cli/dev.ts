@@ -15,12 +15,9 @@ import {
   switchMap,
 } from 'rxjs';
 import { ERROR } from '../../../machines/error-codes.ts';
-import { monotonicMs } from '../../core/platform/clock.ts';
-import { randomSecret } from '../../core/platform/entropy.ts';
-import { formatMs, shortened } from '../../core/util/format.ts';
-import { UsageError } from '../../core/util/usage.ts';
-import { command, flagOf, parse, repeated } from '../../tools/cli/command.ts';
-import { untilInterrupted } from '../../tools/cli/terminal.ts';
+import { monotonicMs, randomSecret } from '../../core/platform/index.ts';
+import { formatMs, shortened, UsageError } from '../../core/util/index.ts';
+import { command, flagOf, parse, repeated, untilInterrupted } from '../../tools/cli/index.ts';
 import { DEFAULTS } from '../options/node-options.ts';
 import { formatHostAndPort, type HostAndPort } from '../transport/sockets.ts';
 import { CHILD, type DevCode, type DevLoadResult, DevNode, runDevNode } from './dev-node.ts';

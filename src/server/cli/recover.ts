@@ -1,19 +1,17 @@
-import type { RestoredState } from '../../../machines/raft/context.ts';
-import type { Entry } from '../../../machines/raft/events.ts';
-import { isQuorum, membershipOf } from '../../../machines/raft/membership.ts';
-import type { Membership } from '../../../machines/raft/types.ts';
+import {
+  type Entry,
+  isQuorum,
+  type Membership,
+  membershipOf,
+  type RestoredState,
+} from '../../../machines/raft/index.ts';
 import type { Workload } from '../../../machines/workloads.ts';
-import { wallMs } from '../../core/platform/clock.ts';
-import { freshSeed } from '../../core/platform/entropy.ts';
-import { hashMembers, withRandomPart } from '../../core/replica/cluster-identity.ts';
+import { freshSeed, wallMs } from '../../core/platform/index.ts';
+import { hashMembers, type OpenedDisk, withRandomPart } from '../../core/replica/index.ts';
 import { directoryStorage } from '../../core/replica/open-disk.ts';
-import type { OpenedDisk } from '../../core/replica/replica.ts';
-import { isLater } from '../../core/storage/contents.ts';
-import { isStorageError } from '../../core/storage/storage-error.ts';
-import type { Superblock } from '../../core/storage/superblock.ts';
-import { commandLine } from '../../core/util/shell.ts';
-import { inWords, UsageError } from '../../core/util/usage.ts';
-import { inspectDirectory } from '../../tools/cli/inspect-data.ts';
+import { isLater, isStorageError, type Superblock } from '../../core/storage/index.ts';
+import { commandLine, inWords, UsageError } from '../../core/util/index.ts';
+import { inspectDirectory } from '../../tools/cli/index.ts';
 import { planRecovery } from '../stores/raft/state/recovery-plan.ts';
 
 /**

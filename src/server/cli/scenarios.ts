@@ -1,6 +1,6 @@
-import type { Exports } from '../../core/platform/load-module.ts';
-import type { Model } from '../../tools/model-check/model.ts';
-import type { createRun } from '../../tools/simulator/task.ts';
+import type { Exports } from '../../core/platform/index.ts';
+import type { Model } from '../../tools/model-check/index.ts';
+import type { createRun } from '../../tools/simulator/index.ts';
 import { guessNote, loadScenario, scenarioIn } from '../testing/scenario/load.ts';
 import { modelOf } from '../testing/scenario/model.ts';
 import { requestsOf } from '../testing/scenario/world.ts';

@@ -1,14 +1,19 @@
 import { readFileSync } from 'node:fs';
 import { MODES } from '../../../machines/conflict-store/operations.ts';
-import { fromJson } from '../../../machines/util/parse-json.ts';
-import { tuneCompilers } from '../../core/platform/compilers.ts';
-import { tuneHeap } from '../../core/platform/heap.ts';
-import { onLauncherExit } from '../../core/platform/launcher.ts';
-import { createLogger, LOG_FORMATS, LOG_LEVELS, type Logger } from '../../core/platform/log.ts';
-import { describeFileError, formatFileOption } from '../../core/platform/secret-files.ts';
-import { UsageError } from '../../core/util/usage.ts';
-import { decodeText } from '../../core/util/utf8.ts';
-import { choice, command, flagOf, number, parse, RARE, repeated } from '../../tools/cli/command.ts';
+import { fromJson } from '../../../machines/util/index.ts';
+import {
+  createLogger,
+  describeFileError,
+  formatFileOption,
+  LOG_FORMATS,
+  LOG_LEVELS,
+  type Logger,
+  onLauncherExit,
+  tuneCompilers,
+  tuneHeap,
+} from '../../core/platform/index.ts';
+import { decodeText, UsageError } from '../../core/util/index.ts';
+import { choice, command, flagOf, number, parse, RARE, repeated } from '../../tools/cli/index.ts';
 import { ActorTypes } from '../actors/model/actor-types.ts';
 import { type Debuggable, runInChildProcess, runInProcess } from '../executor/user-code.ts';
 import type { Hook } from '../http/authorization.ts';

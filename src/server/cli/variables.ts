@@ -1,4 +1,4 @@
-import { UsageError } from '../../core/util/usage.ts';
+import { UsageError } from '../../core/util/index.ts';
 
 const PREFIX = 'ACTORUM';
 /**

@@ -1,7 +1,5 @@
 import { useState } from 'preact/hooks';
-import { Drawing, Zoom } from '../../tools/ui/inspect/page/chart.tsx';
-import { Fields } from '../../tools/ui/inspect/page/context.tsx';
-import { useKeys } from '../../tools/ui/inspect/page/playback-buttons.tsx';
+import { Drawing, Fields, useKeys, Zoom } from '../../tools/ui/inspect/page/index.ts';
 import { actorPathOf, type Refused, RICH, request, usePolled } from './api.ts';
 import { change, useAction } from './changes.ts';
 import { ageText, localTimeText } from './clock.ts';

@@ -1,9 +1,8 @@
 import { useEffect, useState } from 'preact/hooks';
 import { BehaviorSubject, EMPTY, fromEvent, merge, repeat, Subject, startWith, switchMap } from 'rxjs';
-import { parseJson } from '../../../machines/util/parse-json.ts';
+import { parseJson } from '../../../machines/util/index.ts';
 import { RICH_JSON } from '../../client/wire/rich-json.ts';
-import { abortable, aborts } from '../../core/util/abort.ts';
-import { messageOf } from '../../core/util/format.ts';
+import { abortable, aborts, messageOf } from '../../core/util/index.ts';
 import { silences } from '../../tools/ui/inspect/page/silence.ts';
 import { setClock } from './clock.ts';
 import { encoded } from './places.ts';

@@ -1,10 +1,9 @@
 import { useEffect, useRef, useState } from 'preact/hooks';
 import { BehaviorSubject, Subject } from 'rxjs';
-import { canonical, type Json } from '../../../machines/util/json.ts';
-import { fromJson, parseJson } from '../../../machines/util/parse-json.ts';
+import { canonical, fromJson, type Json, parseJson } from '../../../machines/util/index.ts';
 import { randomBits } from '../../client/platform.ts';
 import { RICH_JSON } from '../../client/wire/rich-json.ts';
-import { messageOf } from '../../core/util/format.ts';
+import { messageOf } from '../../core/util/index.ts';
 import { Refused, request, requestWithStatus } from './api.ts';
 import { nowMs } from './clock.ts';
 import { encoded } from './places.ts';

@@ -1,10 +1,13 @@
 import type { JSX } from 'preact';
 import { useEffect, useMemo, useState } from 'preact/hooks';
-import { RunPage, usePlayback } from '../../tools/ui/inspect/page/app.tsx';
-import { useMoves } from '../../tools/ui/inspect/page/frames.tsx';
-import { Player } from '../../tools/ui/inspect/page/player.ts';
-import { listenTo } from '../../tools/ui/inspect/page/source.ts';
-import { FIRST_VIEW } from '../../tools/ui/inspect/page/view.ts';
+import {
+  FIRST_VIEW,
+  listenTo,
+  Player,
+  RunPage,
+  useMoves,
+  usePlayback,
+} from '../../tools/ui/inspect/page/index.ts';
 import type { ConflictStatus } from '../stores/conflict/status.ts';
 import type { WorkersHealth } from '../stores/postgres/health.ts';
 import type { ClusterHealth } from '../stores/raft/health.ts';

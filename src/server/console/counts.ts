@@ -1,5 +1,5 @@
-import type { ChartModel } from '../../core/runtime/introspection/model.ts';
-import { activeIds } from '../../core/trace/world.ts';
+import type { ChartModel } from '../../core/runtime/index.ts';
+import { activeIds } from '../../core/trace/index.ts';
 import { isLaterVersion } from '../actors/model/migration.ts';
 import type { StateGroup } from './responses.ts';
 

@@ -1,4 +1,4 @@
-import { counted } from '../../core/util/format.ts';
+import { counted } from '../../core/util/index.ts';
 
 /** Shortens texts that are shown side by side, so that different ones still look different. */
 

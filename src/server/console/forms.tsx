@@ -1,7 +1,7 @@
 import type { ComponentChildren } from 'preact';
 import { useState } from 'preact/hooks';
-import { fromJson } from '../../../machines/util/parse-json.ts';
-import { messageOf } from '../../core/util/format.ts';
+import { fromJson } from '../../../machines/util/index.ts';
+import { messageOf } from '../../core/util/index.ts';
 import { change, isUnsettled, useAction } from './changes.ts';
 import { localTimeText, nowMs } from './clock.ts';
 import { isSameText } from './history.ts';

@@ -1,6 +1,6 @@
 import type { ComponentChildren } from 'preact';
-import { counted, formatBytes, formatMs, formatNumber } from '../../core/util/format.ts';
-import { tint } from '../../tools/ui/inspect/page/labels.ts';
+import { counted, formatBytes, formatMs, formatNumber } from '../../core/util/index.ts';
+import { tint } from '../../tools/ui/inspect/page/index.ts';
 import type { ConflictStatus } from '../stores/conflict/status.ts';
 import type { DatabaseHealth, WorkerHealth, WorkersHealth } from '../stores/postgres/health.ts';
 import type { ClusterHealth, MemberHealth } from '../stores/raft/health.ts';

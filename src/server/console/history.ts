@@ -1,5 +1,5 @@
-import type { Json } from '../../../machines/util/json.ts';
-import { isFields } from '../../core/wire/values.ts';
+import type { Json } from '../../../machines/util/index.ts';
+import { isFields } from '../../core/wire/index.ts';
 import { findTypeTag } from './kinds.ts';
 import type { ActorResponse, SentStep } from './responses.ts';
 

@@ -1,8 +1,6 @@
 import { type Dispatch, type StateUpdater, useLayoutEffect, useMemo, useState } from 'preact/hooks';
-import { counted, formatNumber } from '../../core/util/format.ts';
-import { Drawing, Zoom } from '../../tools/ui/inspect/page/chart.tsx';
-import { drawingOf } from '../../tools/ui/inspect/page/charts.ts';
-import { tint } from '../../tools/ui/inspect/page/labels.ts';
+import { counted, formatNumber } from '../../core/util/index.ts';
+import { Drawing, drawingOf, tint, Zoom } from '../../tools/ui/inspect/page/index.ts';
 import { useResponse } from './api.ts';
 import { changeKey, type SeenKey, useAction } from './changes.ts';
 import { localTimeText, nowMs, spanText } from './clock.ts';

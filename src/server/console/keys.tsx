@@ -1,7 +1,7 @@
-import type { Json } from '../../../machines/util/json.ts';
+import type { Json } from '../../../machines/util/index.ts';
 import { encodeParameter } from '../../client/reads.ts';
-import { counted, truncated } from '../../core/util/format.ts';
-import { tint } from '../../tools/ui/inspect/page/labels.ts';
+import { counted, truncated } from '../../core/util/index.ts';
+import { tint } from '../../tools/ui/inspect/page/index.ts';
 import { useResponse } from './api.ts';
 import { Name, Pages, Problem, Sheet, usePlaceState } from './parts.tsx';
 import { encoded, keyLink } from './places.ts';

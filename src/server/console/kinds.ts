@@ -1,5 +1,4 @@
-import type { Json } from '../../../machines/util/json.ts';
-import { fromJson } from '../../../machines/util/parse-json.ts';
+import { fromJson, type Json } from '../../../machines/util/index.ts';
 import { isBinaryKind } from '../../client/wire/bytes.ts';
 import type { Types } from '../../client/wire/rich-json.ts';
 import { splitTemporalKind } from '../../client/wire/temporal.ts';

@@ -1,8 +1,7 @@
 import { useEffect, useRef, useState } from 'preact/hooks';
 import { type BulkResult, FILTERS, type FilterName, type ListItem } from '../../client/wire/actor-lists.ts';
-import type { StateValue } from '../../core/trace/format.ts';
-import { counted } from '../../core/util/format.ts';
-import { parseStatePath } from '../../core/util/state-paths.ts';
+import type { StateValue } from '../../core/trace/index.ts';
+import { counted, parseStatePath } from '../../core/util/index.ts';
 import { durationOf } from '../util/duration.ts';
 import { actorPathOf, request, usePolled } from './api.ts';
 import { change, useAction } from './changes.ts';

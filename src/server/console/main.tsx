@@ -1,8 +1,7 @@
 import { Fragment, render } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
-import { counted, formatNumber } from '../../core/util/format.ts';
-import { drawDefinition } from '../../tools/ui/inspect/page/draw.ts';
-import { keepFocus } from '../../tools/ui/inspect/page/focus.ts';
+import { counted, formatNumber } from '../../core/util/index.ts';
+import { drawDefinition, keepFocus } from '../../tools/ui/inspect/page/index.ts';
 import { ActorScreen } from './actor.tsx';
 import { codeProblem, hasToken, request, setToken, useResponse } from './api.ts';
 import { dismiss, unsettled } from './changes.ts';

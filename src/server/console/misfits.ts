@@ -1,6 +1,6 @@
 import type { ListItem } from '../../client/wire/actor-lists.ts';
-import type { ChartModel } from '../../core/runtime/introspection/model.ts';
-import type { StateValue } from '../../core/trace/format.ts';
+import type { ChartModel } from '../../core/runtime/index.ts';
+import type { StateValue } from '../../core/trace/index.ts';
 import { request } from './api.ts';
 import { findMisfits } from './counts.ts';
 import { encoded, type ListFilter, listPath } from './places.ts';

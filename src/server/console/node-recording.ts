@@ -1,4 +1,4 @@
-import type { TraceHeader, TraceRecord } from '../../core/trace/format.ts';
+import type { TraceHeader, TraceRecord } from '../../core/trace/index.ts';
 import { Recording } from '../../tools/ui/inspect/page/recording.ts';
 import { isSameText } from './history.ts';
 import type { RaftMembers } from './responses.ts';

@@ -1,11 +1,11 @@
 import { type ButtonHTMLAttributes, type ComponentChildren, createContext } from 'preact';
 import { useContext, useEffect, useState } from 'preact/hooks';
-import type { ChartModel } from '../../core/runtime/introspection/model.ts';
-import type { StateValue } from '../../core/trace/format.ts';
-import { messageOf } from '../../core/util/format.ts';
+import type { ChartModel } from '../../core/runtime/index.ts';
+import type { StateValue } from '../../core/trace/index.ts';
+import { messageOf } from '../../core/util/index.ts';
 import { drawModel } from '../../tools/ui/charts/draw/index.ts';
 import { overviewOf } from '../../tools/ui/charts/overview.ts';
-import { stateText, tint } from '../../tools/ui/inspect/page/labels.ts';
+import { stateText, tint } from '../../tools/ui/inspect/page/index.ts';
 import { request } from './api.ts';
 import type { useAction } from './changes.ts';
 import { encoded } from './places.ts';

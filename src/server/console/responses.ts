@@ -1,7 +1,7 @@
-import type { Json } from '../../../machines/util/json.ts';
+import type { Json } from '../../../machines/util/index.ts';
 import type { SentCause, SentExplanation, SentSnapshot } from '../../client/snapshots.ts';
 import type { CountGroup } from '../../client/wire/actor-lists.ts';
-import type { StateValue } from '../../core/trace/format.ts';
+import type { StateValue } from '../../core/trace/index.ts';
 
 /** The responses of a node, as docs/http.md describes them. Times are in milliseconds since 1970. */
 

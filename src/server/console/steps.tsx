@@ -1,9 +1,9 @@
 import { useLayoutEffect, useRef } from 'preact/hooks';
-import type { Json } from '../../../machines/util/json.ts';
-import { shortened } from '../../core/util/format.ts';
+import type { Json } from '../../../machines/util/index.ts';
+import { shortened } from '../../core/util/index.ts';
 import { endedChildOf, INIT } from '../../core/xstate/events.ts';
 import { fullText } from '../../tools/steps/values.ts';
-import { eventTypeText } from '../../tools/ui/inspect/page/labels.ts';
+import { eventTypeText } from '../../tools/ui/inspect/page/index.ts';
 import { actorPathOf, RICH, request } from './api.ts';
 import { useAction } from './changes.ts';
 import { localTimeText } from './clock.ts';

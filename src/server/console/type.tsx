@@ -1,9 +1,8 @@
 import type { ComponentChildren } from 'preact';
 import { useEffect, useLayoutEffect, useMemo, useRef, useState } from 'preact/hooks';
-import type { ChartModel } from '../../core/runtime/introspection/model.ts';
-import { counted, formatNumber } from '../../core/util/format.ts';
-import { Drawing, Zoom } from '../../tools/ui/inspect/page/chart.tsx';
-import { tint } from '../../tools/ui/inspect/page/labels.ts';
+import type { ChartModel } from '../../core/runtime/index.ts';
+import { counted, formatNumber } from '../../core/util/index.ts';
+import { Drawing, tint, Zoom } from '../../tools/ui/inspect/page/index.ts';
 import { useResponse } from './api.ts';
 import { ageText, nowMs, spanText } from './clock.ts';
 import { type Count, countMisfits, countsOf, MISFIT_TEXTS, type Misfits, NO_ACTORS } from './counts.ts';

@@ -1,5 +1,5 @@
 import { useEffect, useState } from 'preact/hooks';
-import { messageOf } from '../../core/util/format.ts';
+import { messageOf } from '../../core/util/index.ts';
 import { dismiss, retry, type Unsettled, unsettled } from './changes.ts';
 import { localTimeText } from './clock.ts';
 import { ChangeButton } from './parts.tsx';

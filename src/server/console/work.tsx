@@ -1,9 +1,8 @@
 import { useState } from 'preact/hooks';
-import type { Json } from '../../../machines/util/json.ts';
-import { counted } from '../../core/util/format.ts';
+import type { Json } from '../../../machines/util/index.ts';
+import { counted } from '../../core/util/index.ts';
 import { isInternal } from '../../core/xstate/events.ts';
-import { Fields } from '../../tools/ui/inspect/page/context.tsx';
-import { eventTypeText } from '../../tools/ui/inspect/page/labels.ts';
+import { eventTypeText, Fields } from '../../tools/ui/inspect/page/index.ts';
 import { describeWait } from '../util/wait-text.ts';
 import { change, useAction } from './changes.ts';
 import { ageText, localTimeText, nowMs, spanText } from './clock.ts';

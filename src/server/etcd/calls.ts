@@ -9,9 +9,8 @@ import {
 } from '@bufbuild/protobuf';
 import { status } from '@grpc/grpc-js';
 import { interval, takeUntil } from 'rxjs';
-import { monotonicMs } from '../../core/platform/clock.ts';
-import type { Logger } from '../../core/platform/log.ts';
-import type { Sliced } from '../../core/util/sliced.ts';
+import { type Logger, monotonicMs } from '../../core/platform/index.ts';
+import type { Sliced } from '../../core/util/index.ts';
 import { createRateLimit } from '../http/access.ts';
 import type { AuditLog } from '../http/audit-log.ts';
 import type { ByteBudget } from '../http/byte-budget.ts';

@@ -1,6 +1,6 @@
 import { constants, type Http2Session, type ServerHttp2Stream } from 'node:http2';
 import type { TLSSocket } from 'node:tls';
-import { monotonicMs } from '../../core/platform/clock.ts';
+import { monotonicMs } from '../../core/platform/index.ts';
 
 /**
  * Node.js ends a connection after 1,000 cancelled streams, against the attack "rapid reset" (CVE-2023-44487). But etcd's

@@ -6,9 +6,8 @@ import {
   ScalarType,
   fromJson as toMessage,
 } from '@bufbuild/protobuf';
-import { excerpt } from '../../../machines/util/json.ts';
-import { fromJson } from '../../../machines/util/parse-json.ts';
-import { isFields } from '../../core/wire/values.ts';
+import { excerpt, fromJson } from '../../../machines/util/index.ts';
+import { isFields } from '../../core/wire/index.ts';
 import { MAX_DEPTH } from './requests.ts';
 
 /** Either alphabet, with or without padding. As in Go, line breaks may stand anywhere. */

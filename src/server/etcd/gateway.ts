@@ -1,7 +1,7 @@
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
 import { type DescMethod, type Message, toBinary } from '@bufbuild/protobuf';
 import { status } from '@grpc/grpc-js';
-import { createDecoder, NotUtf8Error } from '../../core/util/utf8.ts';
+import { createDecoder, NotUtf8Error } from '../../core/util/index.ts';
 import { isCrossSiteLoad } from '../http/access.ts';
 import type { ByteBudget } from '../http/byte-budget.ts';
 import type { IdleConnections } from '../http/idle-connections.ts';

@@ -8,7 +8,7 @@ import {
   type ServerInterceptor,
   status,
 } from '@grpc/grpc-js';
-import { wallMs } from '../../core/platform/clock.ts';
+import { wallMs } from '../../core/platform/index.ts';
 import type { ByteBudget } from '../http/byte-budget.ts';
 import type { Caller, Calls } from './calls.ts';
 import { limitCancellations, UNLIMITED_RESETS } from './cancellations.ts';

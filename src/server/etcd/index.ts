@@ -3,8 +3,7 @@ import { type AddressInfo, createServer, type Server, type Socket } from 'node:n
 import type { TLSSocket } from 'node:tls';
 import { type ConnectionInjector, ServerCredentials } from '@grpc/grpc-js';
 import type { Registry } from 'prom-client';
-import { NamedTimers, pollUntil } from '../../core/platform/clock.ts';
-import type { Logger } from '../../core/platform/log.ts';
+import { type Logger, NamedTimers, pollUntil } from '../../core/platform/index.ts';
 import { AuditLog } from '../http/audit-log.ts';
 import { ByteBudget } from '../http/byte-budget.ts';
 import { NO_CREDENTIALS, type NodeCredentials } from '../http/credential-files.ts';

@@ -1,6 +1,6 @@
 import { type DescField, type DescMessage, fromBinary, toJsonString } from '@bufbuild/protobuf';
 import { BinaryReader } from '@bufbuild/protobuf/wire';
-import type { Sliced } from '../../core/util/sliced.ts';
+import type { Sliced } from '../../core/util/index.ts';
 import { MAX_DEPTH } from './requests.ts';
 
 /** A larger message is converted field by field. */

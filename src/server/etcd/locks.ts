@@ -1,8 +1,8 @@
 import type { MessageInitShape as Init } from '@bufbuild/protobuf';
 import { status } from '@grpc/grpc-js';
 import { firstValueFrom, merge, Observable, takeUntil } from 'rxjs';
-import { type Bytes, type KeyRange, type KeyValue, rangeOfKey } from '../../../machines/register/values.ts';
-import { randomLeaseId } from '../../core/platform/entropy.ts';
+import { type Bytes, type KeyRange, type KeyValue, rangeOfKey } from '../../../machines/register/index.ts';
+import { randomLeaseId } from '../../core/platform/index.ts';
 import {
   type Comparison,
   type PutStep,

@@ -1,11 +1,9 @@
 import { createHash } from 'node:crypto';
 import { ERROR } from '../../../machines/error-codes.ts';
-import type { Json } from '../../../machines/util/json.ts';
-import { fromJson } from '../../../machines/util/parse-json.ts';
-import { yieldToEventLoop } from '../../core/platform/clock.ts';
-import { HEAP_LIMIT_BYTES } from '../../core/platform/heap.ts';
+import { fromJson, type Json } from '../../../machines/util/index.ts';
+import { HEAP_LIMIT_BYTES, yieldToEventLoop } from '../../core/platform/index.ts';
 import { estimateSize } from '../../core/replica/raft/index.ts';
-import type { Sliced } from '../../core/util/sliced.ts';
+import type { Sliced } from '../../core/util/index.ts';
 import { ENVELOPE_BYTES } from '../http/route-helpers.ts';
 import { awaitReadable, readInSlices, unlessRestoring } from '../routes/raft-requests.ts';
 import type { KeyView } from '../stores/raft/keys/key-view.ts';

@@ -1,11 +1,11 @@
 import type { DescMessage, DescMethod, MessageInitShape as Init, MessageShape } from '@bufbuild/protobuf';
 import { status } from '@grpc/grpc-js';
-import { membersOf } from '../../../machines/raft/membership.ts';
-import { TTL_MS } from '../../../machines/server/lease.machine.ts';
-import { lengthOf } from '../../../machines/util/json.ts';
-import { randomLeaseId } from '../../core/platform/entropy.ts';
-import type { Sliced } from '../../core/util/sliced.ts';
-import { bytesToText } from '../../core/wire/key-bytes.ts';
+import { membersOf } from '../../../machines/raft/index.ts';
+import { TTL_MS } from '../../../machines/server/index.ts';
+import { lengthOf } from '../../../machines/util/index.ts';
+import { randomLeaseId } from '../../core/platform/index.ts';
+import type { Sliced } from '../../core/util/index.ts';
+import { bytesToText } from '../../core/wire/index.ts';
 import { readInSlices } from '../routes/raft-requests.ts';
 import { createByteBudget, type NamePage } from '../stores/raft/keys/leases.ts';
 import { type TransactionStep, transactionOf } from '../wire/transactions.ts';

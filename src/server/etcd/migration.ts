@@ -10,11 +10,10 @@ import {
 } from '@bufbuild/protobuf';
 import { Client, credentials, status } from '@grpc/grpc-js';
 import { from, lastValueFrom, mergeMap, toArray } from 'rxjs';
-import { TTL_MS } from '../../../machines/server/lease.machine.ts';
-import { wallMs } from '../../core/platform/clock.ts';
-import type { HttpAddress } from '../../core/platform/http-address.ts';
-import { counted, truncated } from '../../core/util/format.ts';
-import { bytesToText, textToBytes } from '../../core/wire/key-bytes.ts';
+import { TTL_MS } from '../../../machines/server/index.ts';
+import { type HttpAddress, wallMs } from '../../core/platform/index.ts';
+import { counted, truncated } from '../../core/util/index.ts';
+import { bytesToText, textToBytes } from '../../core/wire/index.ts';
 import { KEY_LIMIT_BYTES } from '../http/headers.ts';
 import { LIMITS } from '../http/limits.ts';
 import { formatBackup } from '../routes/backup-file.ts';

@@ -6,9 +6,9 @@ import {
   type KeyContent,
   type KeyRange,
   rangeOfKey,
-} from '../../../machines/register/values.ts';
-import { parseJson } from '../../../machines/util/parse-json.ts';
-import { findJsonFault, nestsTooDeep } from '../../core/wire/values.ts';
+} from '../../../machines/register/index.ts';
+import { parseJson } from '../../../machines/util/index.ts';
+import { findJsonFault, nestsTooDeep } from '../../core/wire/index.ts';
 import { KEY_LIMIT_BYTES } from '../http/headers.ts';
 import {
   type Comparison,

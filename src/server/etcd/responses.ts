@@ -1,10 +1,9 @@
 import { isAscii } from 'node:buffer';
-import type { Bytes, KeyContent, KeyValue } from '../../../machines/register/values.ts';
+import type { Bytes, KeyContent, KeyValue } from '../../../machines/register/index.ts';
 import { estimateSize } from '../../core/replica/raft/index.ts';
 import { valueSizeOf } from '../../core/replica/raft/registers/index.ts';
-import { costOf, type Sliced } from '../../core/util/sliced.ts';
-import { decodeKey, type KeyItem } from '../../core/wire/key-item.ts';
-import { decodeBytes } from '../../core/wire/packing.ts';
+import { costOf, type Sliced } from '../../core/util/index.ts';
+import { decodeBytes, decodeKey, type KeyItem } from '../../core/wire/index.ts';
 import type { KeyChange } from '../stores/raft/keys/history.ts';
 import type { KeyView } from '../stores/raft/keys/key-view.ts';
 import type { UnreadKey } from '../stores/raft/keys/transaction.ts';

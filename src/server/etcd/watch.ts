@@ -1,7 +1,7 @@
 import type { MessageInitShape as Init } from '@bufbuild/protobuf';
 import { firstValueFrom, interval, takeUntil } from 'rxjs';
-import type { KeyRange } from '../../../machines/register/values.ts';
-import { afterThisTurn } from '../../core/platform/clock.ts';
+import type { KeyRange } from '../../../machines/register/index.ts';
+import { afterThisTurn } from '../../core/platform/index.ts';
 import type { KeyChange } from '../stores/raft/keys/history.ts';
 import type { KeyWatch } from '../stores/raft/keys/watches.ts';
 import { etcdError } from './errors.ts';

@@ -1,7 +1,7 @@
 import { basename, relative } from 'node:path';
-import { type Exports, loadWithMachines } from '../../core/platform/load-module.ts';
-import { type Exported, machinesIn } from '../../core/runtime/introspection/machines.ts';
-import { UsageError } from '../../core/util/usage.ts';
+import { type Exports, loadWithMachines } from '../../core/platform/index.ts';
+import { type Exported, machinesIn } from '../../core/runtime/index.ts';
+import { UsageError } from '../../core/util/index.ts';
 
 const HOOKS = ['authorize', 'onError'] as const;
 type Hooks = { [name in (typeof HOOKS)[number]]?: unknown };

@@ -1,11 +1,10 @@
 import { once } from 'node:events';
 import { writeSync } from 'node:fs';
 import inspector from 'node:inspector';
-import { fromJson } from '../../../machines/util/parse-json.ts';
-import { afterThisTurn, monotonicMs, NamedTimers, wallMs } from '../../core/platform/clock.ts';
-import { tuneHeap } from '../../core/platform/heap.ts';
+import { fromJson } from '../../../machines/util/index.ts';
+import { afterThisTurn, monotonicMs, NamedTimers, tuneHeap, wallMs } from '../../core/platform/index.ts';
 import { holdWallClock } from '../../core/platform/step-time.ts';
-import { isUsageError } from '../../core/util/usage.ts';
+import { isUsageError } from '../../core/util/index.ts';
 import { readLoadedVersion } from '../actors/executor/code-version.ts';
 import { ExecutorCodec } from '../actors/executor/encoding.ts';
 import {

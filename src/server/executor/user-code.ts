@@ -1,8 +1,14 @@
 import { dirname, sep } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { afterThisTurn, monotonicMs, NamedTimers, wallMs } from '../../core/platform/clock.ts';
-import { createLogger, type Logger } from '../../core/platform/log.ts';
-import { UsageError } from '../../core/util/usage.ts';
+import {
+  afterThisTurn,
+  createLogger,
+  type Logger,
+  monotonicMs,
+  NamedTimers,
+  wallMs,
+} from '../../core/platform/index.ts';
+import { UsageError } from '../../core/util/index.ts';
 import type { ExecutorProcess, ProcessListener } from '../actors/executor/child-process.ts';
 import { findChangeOnDisk, findReplacedFile } from '../actors/executor/code-version.ts';
 import { callErrorHook } from '../actors/executor/error-hook.ts';

@@ -3,9 +3,16 @@ import type { IncomingHttpHeaders, IncomingMessage } from 'node:http';
 import { isIP } from 'node:net';
 import type { FastifyReply, FastifyRequest } from 'fastify';
 import { ERROR } from '../../../machines/error-codes.ts';
-import { parseTime } from '../../core/platform/certificates.ts';
-import { monotonicMs, utcText, wallMs } from '../../core/platform/clock.ts';
-import { type ClientToken, includesRights, isToken, type Rights } from '../../core/platform/token.ts';
+import {
+  type ClientToken,
+  includesRights,
+  isToken,
+  monotonicMs,
+  parseTime,
+  type Rights,
+  utcText,
+  wallMs,
+} from '../../core/platform/index.ts';
 import { HttpError, unavailable } from '../util/http-error.ts';
 import type { Live } from '../util/live.ts';
 import type { NodeCredentials } from './credential-files.ts';

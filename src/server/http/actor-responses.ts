@@ -1,15 +1,16 @@
 import type { AnyStateMachine, EventObject } from 'xstate';
-import type { Json } from '../../../machines/util/json.ts';
 import {
+  fromJson,
+  type Json,
   type JsonText,
   jsonList,
   jsonObject,
+  parseJson,
   toJson,
   withoutTypes,
-} from '../../../machines/util/json-text.ts';
-import { fromJson, parseJson } from '../../../machines/util/parse-json.ts';
+} from '../../../machines/util/index.ts';
 import { plainText, revive, richText } from '../../client/wire/rich-json.ts';
-import { isFields } from '../../core/wire/values.ts';
+import { isFields } from '../../core/wire/index.ts';
 import { CLUSTER_META, listEventTypes } from '../actors/model/actor-types.ts';
 import { toRichJson } from '../actors/model/tagged-json.ts';
 import { resolveStates } from '../actors/model/xstate.ts';

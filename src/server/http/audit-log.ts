@@ -1,4 +1,4 @@
-import type { LogFields, Logger } from '../../core/platform/log.ts';
+import type { LogFields, Logger } from '../../core/platform/index.ts';
 
 /** One operation that an operator may later ask about: its kind, and what it has affected. It contains no values. */
 export type AuditEntry = { readonly action: string } & LogFields;

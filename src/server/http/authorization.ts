@@ -9,10 +9,10 @@ import type {
 } from 'xstate';
 import { ERROR } from '../../../machines/error-codes.ts';
 import type { Repair } from '../../../machines/server/actor-requests.ts';
-import { fromJson } from '../../../machines/util/parse-json.ts';
+import { fromJson } from '../../../machines/util/index.ts';
 import type { MachineOf, Machines } from '../../client/wire/machine-types.ts';
 import { revive, richText } from '../../client/wire/rich-json.ts';
-import { isFields } from '../../core/wire/values.ts';
+import { isFields } from '../../core/wire/index.ts';
 import { decodeField, type ValueText } from '../actors/model/bodies.ts';
 import { toRichJson } from '../actors/model/tagged-json.ts';
 import { type Codec, describeError } from '../actors/model/values.ts';

@@ -1,5 +1,5 @@
-import { monotonicMs } from '../../core/platform/clock.ts';
-import { TransientMap } from '../../core/util/transient-map.ts';
+import { monotonicMs } from '../../core/platform/index.ts';
+import { TransientMap } from '../../core/util/index.ts';
 import type { Limits } from './limits.ts';
 
 /**

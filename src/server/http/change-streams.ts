@@ -13,9 +13,9 @@ import {
   takeUntil,
   tap,
 } from 'rxjs';
-import type { JsonText } from '../../../machines/util/json-text.ts';
+import type { JsonText } from '../../../machines/util/index.ts';
 import { unlessCorrupt } from '../../core/replica/raft/index.ts';
-import { type Timers, timerOf } from '../../core/runtime/ports.ts';
+import { type Timers, timerOf } from '../../core/runtime/index.ts';
 import type { ChangeSink } from '../actors/actor-service.ts';
 import { ChangeHistory, type RecordedChange } from '../stores/raft/change-history.ts';
 import type { ServedNode } from '../stores/raft/served-node.ts';

@@ -4,13 +4,20 @@ import { readFile } from 'node:fs/promises';
 import { resolve } from 'node:path';
 import { createSecureContext } from 'node:tls';
 import { exhaustMap, Subject, type Subscription, timer } from 'rxjs';
-import { parseCertificates, parseTime, toTrustAnchors } from '../../core/platform/certificates.ts';
-import { utcText, wallMs } from '../../core/platform/clock.ts';
-import type { Logger } from '../../core/platform/log.ts';
-import { describeFileError, formatFileOption } from '../../core/platform/secret-files.ts';
-import { type ClientToken, parseClientTokens, readTokenLines } from '../../core/platform/token.ts';
-import { UsageError } from '../../core/util/usage.ts';
-import { decodeText } from '../../core/util/utf8.ts';
+import {
+  type ClientToken,
+  describeFileError,
+  formatFileOption,
+  type Logger,
+  parseCertificates,
+  parseClientTokens,
+  parseTime,
+  readTokenLines,
+  toTrustAnchors,
+  utcText,
+  wallMs,
+} from '../../core/platform/index.ts';
+import { decodeText, UsageError } from '../../core/util/index.ts';
 import type { Credentials, Tls } from '../transport/sockets.ts';
 import type { Live } from '../util/live.ts';
 

@@ -1,7 +1,7 @@
 import type { IncomingMessage } from 'node:http';
 import type { FastifyInstance, FastifyRequest } from 'fastify';
-import { monotonicMs } from '../../core/platform/clock.ts';
-import { TransientMap } from '../../core/util/transient-map.ts';
+import { monotonicMs } from '../../core/platform/index.ts';
+import { TransientMap } from '../../core/util/index.ts';
 import { malformed } from '../util/http-error.ts';
 
 /**

@@ -1,5 +1,5 @@
 import { LRUCache } from 'lru-cache';
-import { type JsonText, toJson } from '../../../machines/util/json-text.ts';
+import { type JsonText, toJson } from '../../../machines/util/index.ts';
 import { diffTexts, SHORT_TEXT } from '../wire/delta.ts';
 
 /** The latest snapshot of each stream in this process. A stream whose entry is evicted sends its next one whole. */

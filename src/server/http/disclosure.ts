@@ -1,7 +1,6 @@
 import type { IncomingHttpHeaders } from 'node:http';
 import type { JsonEvent } from '../../../machines/operations.ts';
-import { type JsonText, toJson, withoutTypes } from '../../../machines/util/json-text.ts';
-import { fromJson } from '../../../machines/util/parse-json.ts';
+import { fromJson, type JsonText, toJson, withoutTypes } from '../../../machines/util/index.ts';
 import type { ActorService, FoundActor, PreparedStream } from '../actors/actor-service.ts';
 import type { ActorType } from '../actors/model/actor-types.ts';
 import { nameOf, responseText, viewText } from '../actors/model/record.ts';

@@ -1,10 +1,10 @@
 import type { IncomingMessage } from 'node:http';
 import type { FastifyRequest } from 'fastify';
-import type { Bytes } from '../../../machines/register/values.ts';
-import { excerpt } from '../../../machines/util/json.ts';
+import type { Bytes } from '../../../machines/register/index.ts';
+import { excerpt } from '../../../machines/util/index.ts';
 import { parseEtag } from '../../client/wire/etags.ts';
 import { escapeKey } from '../../client/wire/idempotency.ts';
-import { isLeaseId } from '../../core/wire/key-shapes.ts';
+import { isLeaseId } from '../../core/wire/index.ts';
 import { malformed } from '../util/http-error.ts';
 import { type IdempotencyKey, isPlainKey } from '../wire/operations.ts';
 

@@ -1,5 +1,5 @@
 import type { IncomingMessage } from 'node:http';
-import { yieldToEventLoop } from '../../core/platform/clock.ts';
+import { yieldToEventLoop } from '../../core/platform/index.ts';
 import { unavailable } from '../util/http-error.ts';
 import type { AccessAction, Hook, HookResult } from './authorization.ts';
 import type { OpenResponses } from './open-responses.ts';

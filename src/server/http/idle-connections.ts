@@ -1,7 +1,7 @@
 import type { IncomingMessage } from 'node:http';
 import type { Server, Socket } from 'node:net';
 import { Server as TlsServer } from 'node:tls';
-import { NamedTimers } from '../../core/platform/clock.ts';
+import { NamedTimers } from '../../core/platform/index.ts';
 import { peerOf } from '../transport/sockets.ts';
 import type { ByteBudget } from './byte-budget.ts';
 import { HEADER_LIMIT_BYTES, measureHead } from './headers.ts';

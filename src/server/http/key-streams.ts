@@ -1,7 +1,7 @@
 import { Subject, type Subscription } from 'rxjs';
-import { isSingleKey, type KeyRange, viewOf } from '../../../machines/register/values.ts';
-import type { Timers } from '../../core/runtime/ports.ts';
-import { bytesToText } from '../../core/wire/key-bytes.ts';
+import { isSingleKey, type KeyRange, viewOf } from '../../../machines/register/index.ts';
+import type { Timers } from '../../core/runtime/index.ts';
+import { bytesToText } from '../../core/wire/index.ts';
 import type { KeyChange } from '../stores/raft/keys/history.ts';
 import type { ServedNode } from '../stores/raft/served-node.ts';
 import { changesGone, unavailable } from '../util/http-error.ts';

@@ -1,4 +1,4 @@
-import { HEAP_LIMIT_BYTES } from '../../core/platform/heap.ts';
+import { HEAP_LIMIT_BYTES } from '../../core/platform/index.ts';
 
 /** The limits of the HTTP port. The etcd port has the same, and responds with etcd's errors. */
 export type Limits = {

@@ -1,7 +1,7 @@
 import type { IncomingMessage, Server, ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
 import { ERROR } from '../../../machines/error-codes.ts';
-import { NamedTimers } from '../../core/platform/clock.ts';
+import { NamedTimers } from '../../core/platform/index.ts';
 import { HttpError, unavailable } from '../util/http-error.ts';
 import type { ByteBudget, Share } from './byte-budget.ts';
 import type { EventSink } from './change-streams.ts';

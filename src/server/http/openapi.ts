@@ -1,4 +1,4 @@
-import { packageVersion } from '../../core/platform/package.ts';
+import { packageVersion } from '../../core/platform/index.ts';
 import { isInternal } from '../../core/xstate/events.ts';
 import type { ActorType, ActorTypes } from '../actors/model/actor-types.ts';
 import type { JsonSchemas } from './json-schemas.ts';

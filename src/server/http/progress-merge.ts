@@ -1,4 +1,4 @@
-import type { JsonText } from '../../../machines/util/json-text.ts';
+import type { JsonText } from '../../../machines/util/index.ts';
 import { type ChangeSink, MAX_RECENT_PROGRESS, sizeOfProgress } from '../actors/actor-service.ts';
 import type { ProgressEvent } from '../actors/owner/ports.ts';
 

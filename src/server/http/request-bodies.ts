@@ -1,7 +1,6 @@
 import * as v from 'valibot';
-import type { Json } from '../../../machines/util/json.ts';
-import { isTextOfBytes, textToBytes } from '../../core/wire/key-bytes.ts';
-import { isLeaseId } from '../../core/wire/key-shapes.ts';
+import type { Json } from '../../../machines/util/index.ts';
+import { isLeaseId, isTextOfBytes, textToBytes } from '../../core/wire/index.ts';
 import { MAX_STEPS, OPERATORS } from '../wire/transactions.ts';
 import { KEY_LIMIT_BYTES } from './headers.ts';
 

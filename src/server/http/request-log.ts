@@ -1,6 +1,5 @@
 import type { FastifyReply, FastifyRequest } from 'fastify';
-import { monotonicMs } from '../../core/platform/clock.ts';
-import type { Logger } from '../../core/platform/log.ts';
+import { type Logger, monotonicMs } from '../../core/platform/index.ts';
 
 /** At most this many requests are logged per second. Otherwise an outage would flood the log. */
 const MAX_LINES_PER_SECOND = 10;

@@ -7,8 +7,8 @@ import type {
 } from 'fastify';
 import type { Registry } from 'prom-client';
 import { ERROR } from '../../../machines/error-codes.ts';
-import type { Rights } from '../../core/platform/token.ts';
-import type { Timers } from '../../core/runtime/ports.ts';
+import type { Rights } from '../../core/platform/index.ts';
+import type { Timers } from '../../core/runtime/index.ts';
 import type { ActorService } from '../actors/actor-service.ts';
 import { HttpError } from '../util/http-error.ts';
 import type { AuditEntry } from './audit-log.ts';

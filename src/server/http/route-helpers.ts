@@ -7,7 +7,7 @@ import {
   jsonList,
   jsonObject,
   toJson,
-} from '../../../machines/util/json-text.ts';
+} from '../../../machines/util/index.ts';
 import type { StoreResponse } from '../actors/actor-service.ts';
 import { type HttpError, malformed, operationFailed, preconditionFailed } from '../util/http-error.ts';
 import type { IdempotencyKey } from '../wire/operations.ts';

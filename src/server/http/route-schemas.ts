@@ -8,7 +8,7 @@ import {
   type Repair,
   STATUSES,
 } from '../../../machines/server/actor-requests.ts';
-import { fromJson } from '../../../machines/util/parse-json.ts';
+import { fromJson } from '../../../machines/util/index.ts';
 import { FILTER_NAMES, FILTERS, type FilterName } from '../../client/wire/actor-lists.ts';
 import { IMPORT_SCHEMA } from '../actors/step/import.ts';
 import { MEMBERS_CHANGE, TRANSACTION } from './request-bodies.ts';

@@ -1,6 +1,6 @@
 import type { EventEmitter } from 'node:events';
 import type { Readable } from 'node:stream';
-import { afterThisTurn, monotonicMs, NamedTimers } from '../../core/platform/clock.ts';
+import { afterThisTurn, monotonicMs, NamedTimers } from '../../core/platform/index.ts';
 
 const TURN_MS = 1;
 /** A task cannot be interrupted. After one that takes longer than this, the others wait as long, up to `MAX_WAIT_MS`. */

@@ -1,7 +1,7 @@
 import type { Mode } from '../../../machines/conflict-store/operations.ts';
-import { DEFAULT_LIMITS } from '../../../machines/raft/settings.ts';
+import { DEFAULT_LIMITS } from '../../../machines/raft/index.ts';
 import type { Machines } from '../../client/wire/machine-types.ts';
-import type { LogFormat, LogLevel } from '../../core/platform/log.ts';
+import type { LogFormat, LogLevel } from '../../core/platform/index.ts';
 import { EXECUTOR_TIMEOUT_MS } from '../actors/executor/executor.ts';
 import type { OnError } from '../actors/executor/ports.ts';
 import { MAX_PROMISES } from '../actors/model/sources.ts';

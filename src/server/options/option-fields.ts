@@ -1,10 +1,8 @@
 import * as v from 'valibot';
 import { MODES } from '../../../machines/conflict-store/operations.ts';
-import { randomId } from '../../core/platform/entropy.ts';
-import { isHttpUrl } from '../../core/platform/http-address.ts';
-import { LOG_FORMATS, LOG_LEVELS } from '../../core/platform/log.ts';
-import { inWords, UsageError } from '../../core/util/usage.ts';
-import { isFields } from '../../core/wire/values.ts';
+import { isHttpUrl, LOG_FORMATS, LOG_LEVELS, randomId } from '../../core/platform/index.ts';
+import { inWords, UsageError } from '../../core/util/index.ts';
+import { isFields } from '../../core/wire/index.ts';
 import type { OnError } from '../actors/executor/ports.ts';
 import type { Authorize } from '../http/authorization.ts';
 import { readHostAndPort } from '../transport/sockets.ts';

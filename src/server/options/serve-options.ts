@@ -1,4 +1,4 @@
-import { UsageError } from '../../core/util/usage.ts';
+import { UsageError } from '../../core/util/index.ts';
 import { CredentialFiles } from '../http/credential-files.ts';
 import { formatHostAndPort, isLoopbackHost, readHostAndPort } from '../transport/sockets.ts';
 import { DEFAULTS, type FormatOption, type NodeOptions } from './node-options.ts';

@@ -1,6 +1,6 @@
 import { join } from 'node:path';
-import { HEAP_LIMIT_BYTES } from '../../core/platform/heap.ts';
-import { UsageError } from '../../core/util/usage.ts';
+import { HEAP_LIMIT_BYTES } from '../../core/platform/index.ts';
+import { UsageError } from '../../core/util/index.ts';
 import { readHostAndPort } from '../transport/sockets.ts';
 import { DEFAULTS, type FormatOption } from './node-options.ts';
 import {

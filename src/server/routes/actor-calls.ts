@@ -1,13 +1,11 @@
 import type { AnyEventObject } from 'xstate';
 import { ERROR } from '../../../machines/error-codes.ts';
 import { type ActorRequest, STATUSES } from '../../../machines/server/actor-requests.ts';
-import { jsonObject, toJson, withoutTypes } from '../../../machines/util/json-text.ts';
-import { fromJson } from '../../../machines/util/parse-json.ts';
+import { fromJson, jsonObject, toJson, withoutTypes } from '../../../machines/util/index.ts';
 import type { SentExplanation } from '../../client/snapshots.ts';
 import type { Ticket } from '../../client/window.ts';
-import { monotonicMs } from '../../core/platform/clock.ts';
-import { randomId } from '../../core/platform/entropy.ts';
-import { isFields } from '../../core/wire/values.ts';
+import { monotonicMs, randomId } from '../../core/platform/index.ts';
+import { isFields } from '../../core/wire/index.ts';
 import { isReserved } from '../../core/xstate/events.ts';
 import type { ActorService, StoreResponse } from '../actors/actor-service.ts';
 import type { CallResult } from '../actors/executor/protocol.ts';

@@ -1,7 +1,7 @@
 import type { CountGroup } from '../../client/wire/actor-lists.ts';
-import { yieldToEventLoop } from '../../core/platform/clock.ts';
-import { formatStatePath } from '../../core/util/state-paths.ts';
-import { statesOf } from '../../core/xstate/outline.ts';
+import { yieldToEventLoop } from '../../core/platform/index.ts';
+import { formatStatePath } from '../../core/util/index.ts';
+import { statesOf } from '../../core/xstate/index.ts';
 import type { ActorFilter, FoundActor, ListOptions, Page } from '../actors/actor-service.ts';
 import type { ActorType } from '../actors/model/actor-types.ts';
 import { type Caller, showListed } from '../http/disclosure.ts';

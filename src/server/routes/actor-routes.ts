@@ -1,12 +1,11 @@
 import type { FastifyReply, FastifyRequest } from 'fastify';
 import { ERROR } from '../../../machines/error-codes.ts';
 import { REPAIR_NAMES, REQUESTS, type Repair } from '../../../machines/server/actor-requests.ts';
-import type { JsonText } from '../../../machines/util/json-text.ts';
-import { toJson } from '../../../machines/util/json-text.ts';
+import { type JsonText, toJson } from '../../../machines/util/index.ts';
 import { FILTER_NAMES } from '../../client/wire/actor-lists.ts';
 import { RICH_JSON } from '../../client/wire/rich-json.ts';
-import { wallMs } from '../../core/platform/clock.ts';
-import { isFields } from '../../core/wire/values.ts';
+import { wallMs } from '../../core/platform/index.ts';
+import { isFields } from '../../core/wire/index.ts';
 import type { FoundActor } from '../actors/actor-service.ts';
 import { parseBody, reviveBody, type ValueText } from '../actors/model/bodies.ts';
 import { nameOf } from '../actors/model/record.ts';

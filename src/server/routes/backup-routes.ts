@@ -1,10 +1,9 @@
 import { pipeline } from 'node:stream/promises';
 import type { FastifyRequest } from 'fastify';
-import type { Json } from '../../../machines/util/json.ts';
-import { parseJson } from '../../../machines/util/parse-json.ts';
-import { pause, wallMs, yieldToEventLoop } from '../../core/platform/clock.ts';
+import { type Json, parseJson } from '../../../machines/util/index.ts';
+import { pause, wallMs, yieldToEventLoop } from '../../core/platform/index.ts';
 import { chooseUnusedIndex } from '../../core/replica/raft/index.ts';
-import { isCount, isFields, nestsTooDeep } from '../../core/wire/values.ts';
+import { isCount, isFields, nestsTooDeep } from '../../core/wire/index.ts';
 import { BackupAbortedError, type BackupStore } from '../actors/backup-store.ts';
 import { addSpelling } from '../actors/model/spelling.ts';
 import { addResource, type RouteContext } from '../http/route-context.ts';

@@ -1,11 +1,10 @@
 import type { OutgoingHttpHeaders } from 'node:http';
 import type { FastifyReply, FastifyRequest } from 'fastify';
 import { ERROR } from '../../../machines/error-codes.ts';
-import { type JsonText, jsonList, jsonObject, toJson } from '../../../machines/util/json-text.ts';
-import { parseJson } from '../../../machines/util/parse-json.ts';
+import { type JsonText, jsonList, jsonObject, parseJson, toJson } from '../../../machines/util/index.ts';
 import { RICH_JSON } from '../../client/wire/rich-json.ts';
-import { NamedTimers, pause, yieldToEventLoop } from '../../core/platform/clock.ts';
-import { isFields, nestsTooDeep } from '../../core/wire/values.ts';
+import { NamedTimers, pause, yieldToEventLoop } from '../../core/platform/index.ts';
+import { isFields, nestsTooDeep } from '../../core/wire/index.ts';
 import type { OpenResponses } from '../http/open-responses.ts';
 import { addClientResource, type Handler, type Method, type RouteContext } from '../http/route-context.ts';
 import { HttpError, malformed } from '../util/http-error.ts';

@@ -1,7 +1,6 @@
 import { createHash } from 'node:crypto';
 import type { FastifyRequest } from 'fastify';
-import { canonical, type Json } from '../../../machines/util/json.ts';
-import { fromJson } from '../../../machines/util/parse-json.ts';
+import { canonical, fromJson, type Json } from '../../../machines/util/index.ts';
 import type { ActorService } from '../actors/actor-service.ts';
 import { nameOf } from '../actors/model/record.ts';
 import { parseIdempotencyHeaders, scopeNumberedKey } from '../http/headers.ts';

@@ -2,7 +2,7 @@ import type { FastifyRequest } from 'fastify';
 import { ERROR } from '../../../machines/error-codes.ts';
 import { type ClockToken, formatToken, parseToken } from '../../../machines/session/token.ts';
 import { describeRefusedToken, LEAST_TIME_TO_WAIT_MS, SESSION, STAMP } from '../../client/wire/sessions.ts';
-import { monotonicMs } from '../../core/platform/clock.ts';
+import { monotonicMs } from '../../core/platform/index.ts';
 import { parseDeadline } from '../http/deadlines.ts';
 import { ENVELOPE_BYTES, failure } from '../http/route-helpers.ts';
 import type { ConflictNode } from '../stores/conflict/conflict-node.ts';

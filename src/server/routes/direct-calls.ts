@@ -1,6 +1,6 @@
 import { DEFAULT_DEADLINE_MS } from '../../client/options.ts';
 import type { Ticket } from '../../client/window.ts';
-import { monotonicMs, sleep } from '../../core/platform/clock.ts';
+import { monotonicMs, sleep } from '../../core/platform/index.ts';
 import { HttpError, unavailable } from '../util/http-error.ts';
 
 /**

@@ -7,12 +7,12 @@ import {
   rangeOfKey,
   rangeOfPrefix,
   viewOf,
-} from '../../../machines/register/values.ts';
-import { type JsonText, toJson } from '../../../machines/util/json-text.ts';
+} from '../../../machines/register/index.ts';
+import { type JsonText, toJson } from '../../../machines/util/index.ts';
 import { WRITTEN } from '../../client/wire/etags.ts';
 import { valueSizeOf } from '../../core/replica/raft/registers/index.ts';
-import { costOf } from '../../core/util/sliced.ts';
-import { bytesToText, textToBytes } from '../../core/wire/key-bytes.ts';
+import { costOf } from '../../core/util/index.ts';
+import { bytesToText, textToBytes } from '../../core/wire/index.ts';
 import { PAGE_CHARACTERS } from '../actors/actor-service.ts';
 import { parseBody } from '../actors/model/bodies.ts';
 import {

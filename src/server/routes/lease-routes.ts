@@ -1,10 +1,9 @@
 import type { FastifyReply, FastifyRequest } from 'fastify';
 import { ERROR } from '../../../machines/error-codes.ts';
-import type { Bytes } from '../../../machines/register/values.ts';
-import { LEASE_NOT_FOUND, TTL_MS } from '../../../machines/server/lease.machine.ts';
-import { randomLeaseId } from '../../core/platform/entropy.ts';
-import { bytesToText } from '../../core/wire/key-bytes.ts';
-import { inBrief, isCount, isFields } from '../../core/wire/values.ts';
+import type { Bytes } from '../../../machines/register/index.ts';
+import { LEASE_NOT_FOUND, TTL_MS } from '../../../machines/server/index.ts';
+import { randomLeaseId } from '../../core/platform/index.ts';
+import { bytesToText, inBrief, isCount, isFields } from '../../core/wire/index.ts';
 import { parseBody } from '../actors/model/bodies.ts';
 import type { Ask } from '../http/authorization.ts';
 import { hashClient } from '../http/cursors.ts';

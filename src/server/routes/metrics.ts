@@ -1,8 +1,8 @@
 import { Counter, collectDefaultMetrics, Gauge, Registry } from 'prom-client';
 import type { Observable } from 'rxjs';
 import type { CountGroup } from '../../client/wire/actor-lists.ts';
-import type { DiskUse } from '../../core/storage/files/disk-space.ts';
-import type { ClusterFormat } from '../../core/wire/format.ts';
+import type { DiskUse } from '../../core/storage/files/index.ts';
+import type { ClusterFormat } from '../../core/wire/index.ts';
 import type { Executor } from '../actors/executor/executor.ts';
 import type { ActorTypes } from '../actors/model/actor-types.ts';
 import { splitName } from '../actors/model/record.ts';

@@ -1,9 +1,8 @@
 import type { FastifyRequest } from 'fastify';
-import { outcomeFields } from '../../../machines/maelstrom/replies.ts';
-import type { AdminOperation } from '../../../machines/raft/admin.ts';
-import { pause } from '../../core/platform/clock.ts';
-import { ADMIN_OPERATIONS, parseWithSchema } from '../../core/wire/messages.ts';
-import { isFields } from '../../core/wire/values.ts';
+import { outcomeFields } from '../../../machines/maelstrom/index.ts';
+import type { AdminOperation } from '../../../machines/raft/index.ts';
+import { pause } from '../../core/platform/index.ts';
+import { ADMIN_OPERATIONS, isFields, parseWithSchema } from '../../core/wire/index.ts';
 import { parseBody } from '../actors/model/bodies.ts';
 import { addResource, type RouteContext } from '../http/route-context.ts';
 import { checkReadiness, findReplay } from '../stores/raft/readiness.ts';

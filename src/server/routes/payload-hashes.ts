@@ -1,7 +1,6 @@
-import { canonical, type Json } from '../../../machines/util/json.ts';
-import { fromJson } from '../../../machines/util/parse-json.ts';
+import { canonical, fromJson, type Json } from '../../../machines/util/index.ts';
 import type { TemporalData, TemporalValue } from '../../client/wire/temporal.ts';
-import { hash } from '../../core/util/hash.ts';
+import { hash } from '../../core/util/index.ts';
 import { NATIVE, nameTemporal, TEMPORAL_NAMES, unescapeUrls } from '../actors/model/spelling.ts';
 import { parseTagged } from '../actors/model/tagged-json.ts';
 import { decodeTemporal } from '../actors/model/temporal.ts';

@@ -1,7 +1,7 @@
 import type { FastifyRequest } from 'fastify';
-import { monotonicMs } from '../../core/platform/clock.ts';
+import { monotonicMs } from '../../core/platform/index.ts';
 import { READ_REFUSALS } from '../../core/replica/raft/index.ts';
-import type { Sliced } from '../../core/util/sliced.ts';
+import type { Sliced } from '../../core/util/index.ts';
 import type { StoreResponse } from '../actors/actor-service.ts';
 import { findClient, parseDeadline } from '../http/deadlines.ts';
 import { parseIdempotencyHeaders, scopeNumberedKey } from '../http/headers.ts';

@@ -1,4 +1,4 @@
-import type { Json } from '../../../machines/util/json.ts';
+import type { Json } from '../../../machines/util/index.ts';
 import { parseKey, parseQuery } from '../http/headers.ts';
 import { addClientResource, type RouteContext } from '../http/route-context.ts';
 

@@ -1,8 +1,12 @@
 import { catalogue } from '../../../machines/index.ts';
-import { monotonicMs, wallMs } from '../../core/platform/clock.ts';
-import { packageVersion } from '../../core/platform/package.ts';
-import { TRACE_FORMAT, TRACE_VERSION, type TraceHeader, type TraceRecord } from '../../core/trace/format.ts';
-import { Tracer } from '../../core/trace/tracer.ts';
+import { monotonicMs, packageVersion, wallMs } from '../../core/platform/index.ts';
+import {
+  TRACE_FORMAT,
+  TRACE_VERSION,
+  type TraceHeader,
+  type TraceRecord,
+  Tracer,
+} from '../../core/trace/index.ts';
 import { addResource, type RouteContext } from '../http/route-context.ts';
 import { unavailable } from '../util/http-error.ts';
 

@@ -8,13 +8,11 @@ import {
   rangeOfKey,
   rangeOfPrefix,
   viewOf,
-} from '../../../machines/register/values.ts';
-import type { Json } from '../../../machines/util/json.ts';
-import { fromJson } from '../../../machines/util/parse-json.ts';
+} from '../../../machines/register/index.ts';
+import { fromJson, type Json } from '../../../machines/util/index.ts';
 import type { KeyEntry } from '../../core/replica/raft/registers/index.ts';
-import type { Sliced } from '../../core/util/sliced.ts';
-import { bytesToText } from '../../core/wire/key-bytes.ts';
-import { inBrief } from '../../core/wire/values.ts';
+import type { Sliced } from '../../core/util/index.ts';
+import { bytesToText, inBrief } from '../../core/wire/index.ts';
 import { parseBody } from '../actors/model/bodies.ts';
 import type { AuditEntry } from '../http/audit-log.ts';
 import type { Question } from '../http/authorization.ts';

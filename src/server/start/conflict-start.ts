@@ -1,4 +1,4 @@
-import type { Logger } from '../../core/platform/log.ts';
+import type { Logger } from '../../core/platform/index.ts';
 import { conflictBackend } from '../backends/conflict-backend.ts';
 import type { ConflictOptions } from '../options/serve-options.ts';
 import { ConflictNode } from '../stores/conflict/conflict-node.ts';

@@ -1,10 +1,10 @@
 import { existsSync } from 'node:fs';
 import { resolve } from 'node:path';
-import type { Logger } from '../../core/platform/log.ts';
+import type { Logger } from '../../core/platform/index.ts';
+import type { OpenedDisk } from '../../core/replica/index.ts';
 import type { DataKind, ValidateSuperblock } from '../../core/replica/open-disk.ts';
 import { type NodeStorage, openStorage } from '../../core/replica/open-disk.ts';
-import type { OpenedDisk } from '../../core/replica/replica.ts';
-import { UsageError } from '../../core/util/usage.ts';
+import { UsageError } from '../../core/util/index.ts';
 import type { MemberOptions } from '../options/serve-options.ts';
 import { awaitSavedInvitation } from '../stores/saved-invitation.ts';
 import type { Closers } from './closers.ts';

@@ -1,5 +1,5 @@
-import type { Logger } from '../../core/platform/log.ts';
-import type { Notice } from '../../core/wire/notice.ts';
+import type { Logger } from '../../core/platform/index.ts';
+import type { Notice } from '../../core/wire/index.ts';
 import { splitName } from '../actors/model/record.ts';
 
 /** The kinds of notices that are logged at the level `info`. All others are logged as warnings. */

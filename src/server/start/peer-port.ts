@@ -1,4 +1,4 @@
-import { UsageError } from '../../core/util/usage.ts';
+import { UsageError } from '../../core/util/index.ts';
 import { selectPeerCredentials } from '../http/credential-files.ts';
 import type { MemberOptions } from '../options/serve-options.ts';
 import { readSavedInvitation, saveInvitation } from '../stores/saved-invitation.ts';

@@ -1,10 +1,8 @@
 import { networkInterfaces } from 'node:os';
 import { firstValueFrom, ReplaySubject, Subject } from 'rxjs';
-import { monotonicMs, pause, sleep } from '../../core/platform/clock.ts';
-import { randomId } from '../../core/platform/entropy.ts';
-import type { Logger } from '../../core/platform/log.ts';
-import { UsageError } from '../../core/util/usage.ts';
-import type { Notice } from '../../core/wire/notice.ts';
+import { type Logger, monotonicMs, pause, randomId, sleep } from '../../core/platform/index.ts';
+import { UsageError } from '../../core/util/index.ts';
+import type { Notice } from '../../core/wire/index.ts';
 import { nameOf } from '../actors/model/record.ts';
 import type { Measurement } from '../actors/step/actor-monitor.ts';
 import { postgresBackend, type WorkerParts } from '../backends/postgres-backend.ts';

@@ -1,6 +1,6 @@
 import { ReplaySubject } from 'rxjs';
-import type { Logger } from '../../core/platform/log.ts';
-import { messageOf } from '../../core/util/format.ts';
+import type { Logger } from '../../core/platform/index.ts';
+import { messageOf } from '../../core/util/index.ts';
 import type { Serving } from './running-node.ts';
 
 /**

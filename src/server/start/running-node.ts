@@ -1,7 +1,7 @@
 import type { Observable } from 'rxjs';
-import type { Logger } from '../../core/platform/log.ts';
-import { UsageError } from '../../core/util/usage.ts';
-import type { ClusterFormat } from '../../core/wire/format.ts';
+import type { Logger } from '../../core/platform/index.ts';
+import { UsageError } from '../../core/util/index.ts';
+import type { ClusterFormat } from '../../core/wire/index.ts';
 import type { Executor } from '../actors/executor/executor.ts';
 import type { ActorTypes } from '../actors/model/actor-types.ts';
 import { type HttpOptions, type HttpServer, openHttp } from '../backends/app.ts';

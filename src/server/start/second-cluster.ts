@@ -1,9 +1,8 @@
 import { filter, map, merge, type Observable, take } from 'rxjs';
-import { afterThisTurn, sleepActive } from '../../core/platform/clock.ts';
-import type { Logger } from '../../core/platform/log.ts';
-import { findInitialMembers, hashMembers } from '../../core/replica/cluster-identity.ts';
-import { UsageError } from '../../core/util/usage.ts';
-import type { Notice } from '../../core/wire/notice.ts';
+import { afterThisTurn, type Logger, sleepActive } from '../../core/platform/index.ts';
+import { findInitialMembers, hashMembers } from '../../core/replica/index.ts';
+import { UsageError } from '../../core/util/index.ts';
+import type { Notice } from '../../core/wire/index.ts';
 import type { MemberOptions, RaftOptions } from '../options/serve-options.ts';
 import type { NetworkNode } from '../stores/raft/network-node.ts';
 import { readSavedInvitation, saveInvitation } from '../stores/saved-invitation.ts';

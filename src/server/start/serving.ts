@@ -1,6 +1,6 @@
 import { merge } from 'rxjs';
-import type { Logger } from '../../core/platform/log.ts';
-import { UsageError } from '../../core/util/usage.ts';
+import type { Logger } from '../../core/platform/index.ts';
+import { UsageError } from '../../core/util/index.ts';
 import type { ServeOptions } from '../options/serve-options.ts';
 import { isLoopbackHost } from '../transport/sockets.ts';
 import { type Closers, startWithClosers } from './closers.ts';

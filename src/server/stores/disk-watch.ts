@@ -1,7 +1,7 @@
 import type { DirectorySpace } from '../../core/replica/open-disk.ts';
-import type { DiskUse } from '../../core/storage/files/disk-space.ts';
-import { formatBytes } from '../../core/util/format.ts';
-import type { Notice } from '../../core/wire/notice.ts';
+import type { DiskUse } from '../../core/storage/files/index.ts';
+import { formatBytes } from '../../core/util/index.ts';
+import type { Notice } from '../../core/wire/index.ts';
 
 /** Besides the periodic check, the disk is measured again whenever this many bytes have been written. */
 const MEASURED_BYTES = 256 * 1024;

@@ -1,5 +1,5 @@
 import { ERROR } from '../../../machines/error-codes.ts';
-import { TransientMap } from '../../core/util/transient-map.ts';
+import { TransientMap } from '../../core/util/index.ts';
 import type { ReplyCallback } from '../actors/owner/idempotency.ts';
 import type { Outcome } from '../wire/operations.ts';
 

@@ -1,6 +1,6 @@
 import { ERROR } from '../../../machines/error-codes.ts';
-import { LARGE_BYTES } from '../../../machines/requests/context.ts';
-import { TransientMap } from '../../core/util/transient-map.ts';
+import { LARGE_BYTES } from '../../../machines/requests/index.ts';
+import { TransientMap } from '../../core/util/index.ts';
 import type { StoreResponse } from '../actors/actor-service.ts';
 import { type ClientOperation, isForOwner } from '../wire/operations.ts';
 import { type KeyTransaction, listSteps } from '../wire/transactions.ts';

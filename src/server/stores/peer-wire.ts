@@ -1,14 +1,19 @@
-import type { NodeMessage } from '../../../machines/maelstrom/events.ts';
-import type { Json } from '../../../machines/util/json.ts';
-import type { Line } from '../../core/platform/lines.ts';
-import type { NodeStreams } from '../../core/replica/replica.ts';
-import { emit } from '../../core/runtime/chart-actor.ts';
-import type { Tracer } from '../../core/trace/tracer.ts';
-import { decode, decodeMessage } from '../../core/wire/codec.ts';
-import { FORMAT } from '../../core/wire/format.ts';
-import type { Protocol } from '../../core/wire/messages.ts';
-import { pack, packList, unpack } from '../../core/wire/packing.ts';
-import { isFields } from '../../core/wire/values.ts';
+import type { NodeMessage } from '../../../machines/maelstrom/index.ts';
+import type { Json } from '../../../machines/util/index.ts';
+import type { Line } from '../../core/platform/index.ts';
+import type { NodeStreams } from '../../core/replica/index.ts';
+import { emit } from '../../core/runtime/index.ts';
+import type { Tracer } from '../../core/trace/index.ts';
+import {
+  decode,
+  decodeMessage,
+  FORMAT,
+  isFields,
+  type Protocol,
+  pack,
+  packList,
+  unpack,
+} from '../../core/wire/index.ts';
 import type { PeerTransport } from '../transport/peer-transport.ts';
 
 /**

@@ -1,8 +1,6 @@
 import * as v from 'valibot';
-import { toJson } from '../../../machines/util/json-text.ts';
-import { parseJson } from '../../../machines/util/parse-json.ts';
-import { monotonicMs, wallMs } from '../../core/platform/clock.ts';
-import type { Line } from '../../core/platform/lines.ts';
+import { parseJson, toJson } from '../../../machines/util/index.ts';
+import { type Line, monotonicMs, wallMs } from '../../core/platform/index.ts';
 import { MAX_RECENT_PROGRESS, sizeOfProgress } from '../actors/actor-service.ts';
 import type { EmittedProgress, ProgressEvent } from '../actors/owner/ports.ts';
 import type { PeerTransport } from '../transport/peer-transport.ts';

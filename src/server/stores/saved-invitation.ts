@@ -1,7 +1,7 @@
 import { readFileSync } from 'node:fs';
 import { rename, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { fromJson } from '../../../machines/util/parse-json.ts';
+import { fromJson } from '../../../machines/util/index.ts';
 import type { Addresses } from '../transport/peer-transport.ts';
 
 export type Invitation = {

@@ -1,5 +1,5 @@
-import { monotonicMs } from '../../core/platform/clock.ts';
-import type { Disk } from '../../core/runtime/ports.ts';
+import { monotonicMs } from '../../core/platform/index.ts';
+import type { Disk } from '../../core/runtime/index.ts';
 
 /** The same disk. `took` gets the duration of each sync, in milliseconds. */
 export function timed(disk: Disk, took: (ms: number) => void): Disk {

@@ -1,5 +1,5 @@
 import type { Socket } from 'node:net';
-import { isCount } from '../../core/wire/values.ts';
+import { isCount } from '../../core/wire/index.ts';
 import { type AddressExchange, reachable } from './address-exchange.ts';
 import { PeerConnection } from './connection.ts';
 import type { FormatAgreement } from './format-agreement.ts';

@@ -1,8 +1,7 @@
 import type { Socket } from 'node:net';
-import { parseJson } from '../../../machines/util/parse-json.ts';
-import { createLineWriter, type LineWriter } from '../../core/platform/line-writer.ts';
-import type { Line } from '../../core/platform/lines.ts';
-import { LINE_LIMIT_BYTES } from '../../core/wire/receiver.ts';
+import { parseJson } from '../../../machines/util/index.ts';
+import { createLineWriter, type Line, type LineWriter } from '../../core/platform/index.ts';
+import { LINE_LIMIT_BYTES } from '../../core/wire/index.ts';
 import { describeForeign, FrameReader, toFrame, toWordFrame } from './frames.ts';
 import type { TransportMessage } from './peer-transport.ts';
 

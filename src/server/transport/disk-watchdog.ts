@@ -1,5 +1,5 @@
 import { closeSync, openSync, readdirSync, readFileSync, readlinkSync, write } from 'node:fs';
-import { sleep } from '../../core/platform/clock.ts';
+import { sleep } from '../../core/platform/index.ts';
 
 /**
  * Disconnects the clients of a process whose event loop waits for a disk that does not respond. A node writes its data in

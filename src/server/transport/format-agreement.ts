@@ -1,4 +1,4 @@
-import { type ClusterFormat, FULL_STOP_ADVICE } from '../../core/wire/format.ts';
+import { type ClusterFormat, FULL_STOP_ADVICE } from '../../core/wire/index.ts';
 import type { Handshake } from './handshake.ts';
 
 export type FormatAgreementDependencies = {

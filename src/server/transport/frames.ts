@@ -1,5 +1,5 @@
-import { crc32 } from '../../core/util/hash.ts';
-import { FULL_STOP_ADVICE } from '../../core/wire/format.ts';
+import { crc32 } from '../../core/util/index.ts';
+import { FULL_STOP_ADVICE } from '../../core/wire/index.ts';
 
 /**
  * Everything on a connection between nodes is a frame. TCP's own checksum has 16 bits, and misses damage within a switch

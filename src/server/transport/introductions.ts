@@ -1,4 +1,4 @@
-import { NamedTimers } from '../../core/platform/clock.ts';
+import { NamedTimers } from '../../core/platform/index.ts';
 import { type LinkDependencies, OutgoingLink } from './link.ts';
 import type { Addresses } from './peer-transport.ts';
 

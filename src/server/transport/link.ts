@@ -1,6 +1,5 @@
-import type { NamedTimers } from '../../core/platform/clock.ts';
-import { freshSeed } from '../../core/platform/entropy.ts';
-import type { ClusterFormat } from '../../core/wire/format.ts';
+import { freshSeed, type NamedTimers } from '../../core/platform/index.ts';
+import type { ClusterFormat } from '../../core/wire/index.ts';
 import type { Live } from '../util/live.ts';
 import { KEEPALIVE_MS, PeerConnection } from './connection.ts';
 import type { Lane } from './handshake.ts';

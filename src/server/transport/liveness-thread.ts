@@ -1,7 +1,7 @@
 // The thread that reports to the peers of a node while its event loop is blocked. See liveness.ts.
 import type { Socket } from 'node:net';
 import { parentPort } from 'node:worker_threads';
-import { monotonicMs, sleep } from '../../core/platform/clock.ts';
+import { monotonicMs, sleep } from '../../core/platform/index.ts';
 import { exitIfDiskHangs } from './disk-watchdog.ts';
 import { toWordFrame } from './frames.ts';
 import type { CheckIn } from './liveness.ts';

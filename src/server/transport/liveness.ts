@@ -1,7 +1,6 @@
 import { existsSync } from 'node:fs';
 import { Worker } from 'node:worker_threads';
-import { monotonicMs, NamedTimers } from '../../core/platform/clock.ts';
-import { builtModuleFile } from '../../core/platform/package.ts';
+import { builtModuleFile, monotonicMs, NamedTimers } from '../../core/platform/index.ts';
 import type { PeerIdentity } from './handshake.ts';
 import type { Credentials } from './sockets.ts';
 

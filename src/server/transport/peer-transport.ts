@@ -1,4 +1,4 @@
-import type { Line } from '../../core/platform/lines.ts';
+import type { Line } from '../../core/platform/index.ts';
 
 /** How the nodes of `actorum serve` reach each other. tcp.ts implements it. */
 

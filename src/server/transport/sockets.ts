@@ -9,9 +9,7 @@ import {
   type TlsOptions,
   type Server as TlsServer,
 } from 'node:tls';
-import { parseTime, splitCertificates } from '../../core/platform/certificates.ts';
-import { NamedTimers, wallMs } from '../../core/platform/clock.ts';
-import { deriveKey } from '../../core/platform/token.ts';
+import { deriveKey, NamedTimers, parseTime, splitCertificates, wallMs } from '../../core/platform/index.ts';
 import type { Live } from '../util/live.ts';
 
 /** TCP connections between nodes, with or without TLS. */

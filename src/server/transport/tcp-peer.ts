@@ -1,4 +1,4 @@
-import { monotonicMs } from '../../core/platform/clock.ts';
+import { monotonicMs } from '../../core/platform/index.ts';
 import type { PeerConnection } from './connection.ts';
 import type { Handshake, Lane } from './handshake.ts';
 import { type LinkDependencies, OutgoingLink, REFUSED } from './link.ts';

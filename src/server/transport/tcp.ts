@@ -1,8 +1,7 @@
 import type { Socket } from 'node:net';
 import type { Subscription } from 'rxjs';
-import { NamedTimers, wallMs } from '../../core/platform/clock.ts';
-import { randomId } from '../../core/platform/entropy.ts';
-import { ClusterFormat } from '../../core/wire/format.ts';
+import { NamedTimers, randomId, wallMs } from '../../core/platform/index.ts';
+import { ClusterFormat } from '../../core/wire/index.ts';
 import type { Live } from '../util/live.ts';
 import { Acceptor } from './acceptor.ts';
 import { AddressBook } from './address-book.ts';

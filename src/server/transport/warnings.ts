@@ -1,4 +1,4 @@
-import { monotonicMs } from '../../core/platform/clock.ts';
+import { monotonicMs } from '../../core/platform/index.ts';
 
 const PAUSE_MS = 60_000;
 const MAX_TEXTS = 100;

@@ -1,6 +1,6 @@
 import { ERROR, isDefinite } from '../../../machines/error-codes.ts';
 import { describeRefusedToken } from '../../client/wire/sessions.ts';
-import type { ClusterFormat } from '../../core/wire/format.ts';
+import type { ClusterFormat } from '../../core/wire/index.ts';
 
 /** An error that is sent to the client as an HTTP response with the body `{code, text, applied}`. */
 export class HttpError extends Error {

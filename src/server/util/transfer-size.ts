@@ -1,4 +1,4 @@
-import { monotonicMs } from '../../core/platform/clock.ts';
+import { monotonicMs } from '../../core/platform/index.ts';
 
 type Bounds = { readonly least: number; readonly first: number; readonly most: number };
 

@@ -1,5 +1,5 @@
 import type { OpenInvocation } from '../../client/snapshots.ts';
-import { counted, formatNumber } from '../../core/util/format.ts';
+import { counted, formatNumber } from '../../core/util/index.ts';
 
 const UNITS = [
   ['day', 86_400_000],

@@ -1,6 +1,5 @@
 import type { ActorStatus } from '../../../machines/server/actor-requests.ts';
-import { lengthOf } from '../../../machines/util/json.ts';
-import { type JsonText, OMITTED } from '../../../machines/util/json-text.ts';
+import { type JsonText, lengthOf, OMITTED } from '../../../machines/util/index.ts';
 import type { IdempotencyKey, Outcome } from './operations.ts';
 
 /** What the owner of durable actors commits to its store. A store only copies these data, and indexes each row's summary. */

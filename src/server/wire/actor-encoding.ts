@@ -1,4 +1,4 @@
-import { type JsonText, OMITTED } from '../../../machines/util/json-text.ts';
+import { type JsonText, OMITTED } from '../../../machines/util/index.ts';
 import type {
   ActorChange,
   ActorRow,

@@ -1,10 +1,7 @@
 import * as v from 'valibot';
 import type { Opaque } from '../../../machines/operations.ts';
-import type { Json } from '../../../machines/util/json.ts';
-import { withoutTypes } from '../../../machines/util/json-text.ts';
-import { fromJson } from '../../../machines/util/parse-json.ts';
-import { INDEX, NAME } from '../../core/wire/field-schemas.ts';
-import { ADMIN_OPERATIONS, type Protocol } from '../../core/wire/messages.ts';
+import { fromJson, type Json, withoutTypes } from '../../../machines/util/index.ts';
+import { ADMIN_OPERATIONS, INDEX, NAME, type Protocol } from '../../core/wire/index.ts';
 import type { ActorView, ClientOperation, ClientOutcome } from './operations.ts';
 import { servedProtocol } from './served-shapes.ts';
 

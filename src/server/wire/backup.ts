@@ -1,5 +1,5 @@
-import type { Encoding } from '../../../machines/register/values.ts';
-import type { Json } from '../../../machines/util/json.ts';
+import type { Encoding } from '../../../machines/register/index.ts';
+import type { Json } from '../../../machines/util/index.ts';
 import type { OutboxMessage } from './actor-changes.ts';
 import type { EncodedRow, EncodedStep } from './actor-encoding.ts';
 

@@ -1,5 +1,5 @@
-import type { Bytes, KeyContent } from '../../../machines/register/values.ts';
-import { textToBytes } from '../../core/wire/key-bytes.ts';
+import type { Bytes, KeyContent } from '../../../machines/register/index.ts';
+import { textToBytes } from '../../core/wire/index.ts';
 
 /** Returns the bytes of a value. One that was written as JSON has those of its compact text. */
 export function contentToBytes({ value, encoding }: KeyContent): Bytes {

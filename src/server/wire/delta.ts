@@ -1,6 +1,6 @@
-import { bisect } from '../../../machines/util/bisect.ts';
-import { crc32 } from '../../core/util/hash.ts';
-import { isCount } from '../../core/wire/values.ts';
+import { bisect } from '../../../machines/util/index.ts';
+import { crc32 } from '../../core/util/index.ts';
+import { isCount } from '../../core/wire/index.ts';
 import type { ActorRow, DeltaPiece, RowDelta, TextDelta } from './actor-changes.ts';
 
 /**

@@ -1,8 +1,7 @@
 import { ERROR } from '../../../machines/error-codes.ts';
-import { canonical, type Json, lengthOf } from '../../../machines/util/json.ts';
-import { OMITTED } from '../../../machines/util/json-text.ts';
+import { canonical, type Json, lengthOf, OMITTED } from '../../../machines/util/index.ts';
 import { escapeKey, MAX_RESULTS } from '../../client/wire/idempotency.ts';
-import { hash } from '../../core/util/hash.ts';
+import { hash } from '../../core/util/index.ts';
 import type { OutboxMessage } from './actor-changes.ts';
 import type { BackupRecord } from './backup.ts';
 import { type IdempotencyKey, isPlainKey, type Outcome } from './operations.ts';

@@ -1,15 +1,16 @@
-import { isLeaseId, isWritable } from '../../core/wire/key-shapes.ts';
-import { REGISTER_OPERATIONS } from '../../core/wire/register-operations.ts';
-import type { OperationShape } from '../../core/wire/state-machine-shapes.ts';
 import {
   type Fields,
   isCount,
   isFields,
+  isLeaseId,
   isListOf,
   isStorable,
+  isWritable,
   MAX_LEVELS,
+  type OperationShape,
+  REGISTER_OPERATIONS,
   storageFault,
-} from '../../core/wire/values.ts';
+} from '../../core/wire/index.ts';
 import type { KeyOperation } from './operations.ts';
 import { COUNTERS, OPERATORS } from './transactions.ts';
 

@@ -7,15 +7,14 @@ import type {
   RegisterOutcome,
   WriteOperation,
 } from '../../../machines/operations.ts';
-import type { AdminOperation, AdminOutcome } from '../../../machines/raft/admin.ts';
+import type { AdminOperation, AdminOutcome } from '../../../machines/raft/index.ts';
 import {
   type ActorRequest,
   type ActorStatus,
   isRequestType,
 } from '../../../machines/server/actor-requests.ts';
-import type { RywOutcome, RywReadOperation } from '../../../machines/session/operations.ts';
-import type { Json } from '../../../machines/util/json.ts';
-import type { JsonText } from '../../../machines/util/json-text.ts';
+import type { RywOutcome, RywReadOperation } from '../../../machines/session/index.ts';
+import type { Json, JsonText } from '../../../machines/util/index.ts';
 import type { KeyTransaction, RefusalReason } from './transactions.ts';
 
 /** The operations of `actorum serve`, and their outcomes. Raft carries them without knowing them. */

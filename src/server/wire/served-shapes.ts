@@ -1,25 +1,24 @@
 import type { LinKvOperation } from '../../../machines/operations.ts';
-import type { AdminOutcome } from '../../../machines/raft/admin.ts';
+import type { AdminOutcome } from '../../../machines/raft/index.ts';
 import { isRequestType, REQUESTS } from '../../../machines/server/actor-requests.ts';
 import type { Workload } from '../../../machines/workloads.ts';
-import { isLeaseId } from '../../core/wire/key-shapes.ts';
-import { keyValueProtocol, type Protocol } from '../../core/wire/messages.ts';
-import { isOutcome } from '../../core/wire/peer-messages.ts';
-import { REGISTER_SHAPES } from '../../core/wire/register-operations.ts';
-import {
-  indexOperations,
-  type OperationShape,
-  type StateMachineShapes,
-} from '../../core/wire/state-machine-shapes.ts';
 import {
   type Fields,
+  indexOperations,
   isCount,
   isFields,
+  isLeaseId,
   isListOf,
   isNullOr,
   isOptionalCount,
+  isOutcome,
   isText,
-} from '../../core/wire/values.ts';
+  keyValueProtocol,
+  type OperationShape,
+  type Protocol,
+  REGISTER_SHAPES,
+  type StateMachineShapes,
+} from '../../core/wire/index.ts';
 import { isTextDelta } from './delta.ts';
 import { KEY_OPERATIONS } from './key-operations.ts';
 import { type LoggedOperation, type Outcome, SCRUB, SCRUB_OK, type UnloggedOperation } from './operations.ts';

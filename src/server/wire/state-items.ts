@@ -1,14 +1,19 @@
 import * as v from 'valibot';
-import { parseJson } from '../../../machines/util/parse-json.ts';
-import { isKeyItem, isLeaseId, isWritable } from '../../core/wire/key-shapes.ts';
+import { parseJson } from '../../../machines/util/index.ts';
 import {
   type ItemValidator,
+  isCount,
+  isFields,
   isIndexedValue,
+  isKeyItem,
+  isLeaseId,
+  isListOf,
+  isStorable,
+  isWritable,
   REGISTER_ITEMS,
   shapeOf,
   shapesOfPages,
-} from '../../core/wire/state-items.ts';
-import { isCount, isFields, isListOf, isStorable } from '../../core/wire/values.ts';
+} from '../../core/wire/index.ts';
 import { isTextDelta } from './delta.ts';
 import type { RestoreOperation } from './operations.ts';
 

@@ -1,5 +1,5 @@
-import { toJson } from '../../../machines/util/json-text.ts';
-import { hash } from '../../core/util/hash.ts';
+import { toJson } from '../../../machines/util/index.ts';
+import { hash } from '../../core/util/index.ts';
 import type { ActorRow, ActorSummary, StoredStep } from './actor-changes.ts';
 
 /** What the Raft store and the PostgreSQL store both keep about an actor, and the index keys that both use. */

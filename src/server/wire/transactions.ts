@@ -1,4 +1,4 @@
-import type { Bytes, KeyContent, KeyRange, KeyValue } from '../../../machines/register/values.ts';
+import type { Bytes, KeyContent, KeyRange, KeyValue } from '../../../machines/register/index.ts';
 
 /** Runs `success` if all comparisons hold, and otherwise `failure`. All its writes get the same revision. */
 export type KeyTransaction = {

@@ -25,6 +25,9 @@ import { stuckDisk } from './stuck-disk.ts';
 import { transfer } from './transfer.ts';
 import { TRIGGERED_FAULTS } from './triggered.ts';
 
+export { LAST_BUILD, lacksMessages } from './deploy.ts';
+export type { FaultyExecutor } from './fault.ts';
+
 /** The faults that a seed can draw. They fork their PRNGs in this order, so add a new one at the end. */
 export const FAULTS: readonly Fault[] = [
   kill,

@@ -5,6 +5,8 @@ export { check } from './check.ts';
 export type { Model, Sent } from './model.ts';
 export { PROTOCOLS } from './models/index.ts';
 export type { ProtocolCheckOptions } from './protocol/check.ts';
+export { type Choice, Choices, countItems, RANDOM } from './protocol/choices.ts';
+export { type Choose, READINGS } from './protocol/processes.ts';
 export type { ProtocolResult } from './protocol/report.ts';
 export type { SearchMessage, StageOptions } from './protocol/stage-options.ts';
 export { type SearchGoal, type SearchPoint, startSearch } from './protocol/stages.ts';

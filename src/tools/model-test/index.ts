@@ -4,6 +4,7 @@
  * @module
  */
 
+export { openWorld } from './async-world.ts';
 export type { ModelTestResult } from './coverage.ts';
 export type { ExampleStep } from './given-steps.ts';
 export type { ModelTestOptions, ProtocolTestOptions, Stubs, TestWorld } from './options.ts';

@@ -10,6 +10,21 @@ import { txnListAppend, txnReadCommitted, txnRwRegister } from './transactions.t
 import { uniqueIds } from './unique-ids.ts';
 import type { ProtocolWorkload } from './workload.ts';
 
+export { errorOutcome } from './maelstrom.ts';
+export { anything, index, type ReplyShapes } from './replies.ts';
+export {
+  type Call,
+  type CallOutcome,
+  type Clients,
+  type ClientsOptions,
+  draw,
+  type Figure,
+  type Headline,
+  type HistoryVerdict,
+  type Reply,
+  type Workload,
+} from './workload.ts';
+
 /** All workloads. One with several modes has an entry for each. */
 export const WORKLOADS: readonly ProtocolWorkload[] = [
   echo,

@@ -1,4 +1,5 @@
 import type { IForbiddenRuleType } from 'dependency-cruiser';
+import { ENTRY_MODULES } from './entry-modules.ts';
 
 /**
  * The parts of src/: the Maelstrom node, its tools, the client, the server, and the entry points that combine them.
@@ -91,8 +92,9 @@ const CORE_FOR_OTHERS = [
   // Only these folders may name XState's private fields, and read clocks.
   '^src/core/xstate/',
   '^src/core/platform/(real-time|step-time)\\.ts$',
-  // The server reaches Raft through these.
-  '^src/core/replica/raft/((registers/)?index|state-hash)\\.ts$',
+  // The server reaches the core through these.
+  '/index\\.ts$',
+  '^src/core/replica/raft/state-hash\\.ts$',
   // The tools share these with the server, which cannot import them from there.
   '^src/core/(replica/membership-changes|util/containers)\\.ts$',
 ];
@@ -215,12 +217,13 @@ export const IMPORT_RULES: readonly IForbiddenRuleType[] = [
     to: { path: '^src/(core/replica/|server/stores/raft/)' },
   },
   {
-    name: 'raft-through-index',
-    comment: 'the server reaches a Raft replica only through the index.ts files of src/core/replica/raft/',
-    from: { path: '^src/server/' },
+    name: 'base-through-entries',
+    comment:
+      "export the name from its folder's index.ts, and import that; test/project/architecture/entry-modules.ts lists what the server may import",
+    from: { path: '^src/(server|client)/' },
     to: {
-      path: '^src/core/replica/(raft/|member\\.ts$)',
-      pathNot: '^src/core/replica/raft/(registers/)?index\\.ts$',
+      path: '^(machines|src/(core|tools))/',
+      pathNot: ENTRY_MODULES.map((file) => `^${RegExp.escape(file)}$`),
     },
   },
   {

@@ -1,7 +1,6 @@
-import type { Json } from '../../../../machines/util/json.ts';
-import { fromJson } from '../../../../machines/util/parse-json.ts';
-import { hash } from '../../../core/util/hash.ts';
-import { isFields } from '../../../core/wire/values.ts';
+import { fromJson, type Json } from '../../../../machines/util/index.ts';
+import { hash } from '../../../core/util/index.ts';
+import { isFields } from '../../../core/wire/index.ts';
 import { hashPayload } from '../../wire/idempotency.ts';
 import type { ActorTypes } from '../model/actor-types.ts';
 import { parseBody, reviveBody, type ValueText } from '../model/bodies.ts';

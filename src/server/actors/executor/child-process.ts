@@ -1,10 +1,13 @@
 import { type ChildProcess, fork } from 'node:child_process';
 import type { Duplex, Readable } from 'node:stream';
-import type { ExecutorEnding } from '../../../../machines/server/executor.machine.ts';
-import { fromJson } from '../../../../machines/util/parse-json.ts';
-import { sleep, yieldToEventLoop } from '../../../core/platform/clock.ts';
-import { createLineSplitter } from '../../../core/platform/lines.ts';
-import { builtModuleFile } from '../../../core/platform/package.ts';
+import type { ExecutorEnding } from '../../../../machines/server/index.ts';
+import { fromJson } from '../../../../machines/util/index.ts';
+import {
+  builtModuleFile,
+  createLineSplitter,
+  sleep,
+  yieldToEventLoop,
+} from '../../../core/platform/index.ts';
 import { NodeCodec } from './encoding.ts';
 import type { ExecutorLink, LinkListener } from './executor.ts';
 import {

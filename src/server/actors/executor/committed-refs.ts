@@ -1,6 +1,6 @@
 import type { AnyEventObject, Observer } from 'xstate';
-import { replaceObjects } from '../../../core/util/containers.ts';
-import { isFields } from '../../../core/wire/values.ts';
+import { replaceObjects } from '../../../core/util/index.ts';
+import { isFields } from '../../../core/wire/index.ts';
 import { createThrowingStub } from '../model/values.ts';
 import * as xstate from '../model/xstate.ts';
 import type { LiveActor } from '../step/live-actor.ts';

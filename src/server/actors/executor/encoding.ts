@@ -1,5 +1,4 @@
-import { invariant } from '../../../../machines/util/assert.ts';
-import type { JsonText } from '../../../../machines/util/json-text.ts';
+import { invariant, type JsonText } from '../../../../machines/util/index.ts';
 import type { ActorRow, TextDelta } from '../../wire/actor-changes.ts';
 import {
   decodeListing,

@@ -5,13 +5,10 @@ import {
   type ExecutorEvent,
   executorMachine,
   TICK_MS,
-} from '../../../../machines/server/executor.machine.ts';
-import { ChartActor, emit, listen } from '../../../core/runtime/chart-actor.ts';
-import type { Timers } from '../../../core/runtime/ports.ts';
-import { createStepper } from '../../../core/runtime/step.ts';
-import { innerFrames } from '../../../core/util/format.ts';
-import { TransientMap } from '../../../core/util/transient-map.ts';
-import type { Notice } from '../../../core/wire/notice.ts';
+} from '../../../../machines/server/index.ts';
+import { ChartActor, createStepper, emit, listen, type Timers } from '../../../core/runtime/index.ts';
+import { innerFrames, TransientMap } from '../../../core/util/index.ts';
+import type { Notice } from '../../../core/wire/index.ts';
 import { formatName } from '../step/refusals.ts';
 import type { RunnerDependencies } from './ports.ts';
 import type { ActorReport, CallResult, Command, ExecutorReport } from './protocol.ts';

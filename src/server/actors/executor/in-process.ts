@@ -1,4 +1,4 @@
-import { TICK_MS } from '../../../../machines/server/executor.machine.ts';
+import { TICK_MS } from '../../../../machines/server/index.ts';
 import { Executor, FINISHED, type Launch } from './executor.ts';
 import type { RunnerDependencies } from './ports.ts';
 import { Runner } from './runner.ts';

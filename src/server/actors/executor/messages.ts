@@ -1,4 +1,4 @@
-import type { ExecutorEnding, ExecutorTask } from '../../../../machines/server/executor.machine.ts';
+import type { ExecutorEnding, ExecutorTask } from '../../../../machines/server/index.ts';
 import type { CodeVersion } from './code-version.ts';
 import type { EncodedCommand, EncodedReport } from './encoding.ts';
 import type { Outline } from './outline.ts';

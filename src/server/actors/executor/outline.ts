@@ -1,9 +1,9 @@
 import { type AnyStateMachine, createMachine } from 'xstate';
-import { fromJson } from '../../../../machines/util/parse-json.ts';
+import { fromJson } from '../../../../machines/util/index.ts';
 import { plainText } from '../../../client/wire/rich-json.ts';
-import { definitionOf } from '../../../core/runtime/introspection/model.ts';
-import { isFields } from '../../../core/wire/values.ts';
-import { setupOf, statesOf } from '../../../core/xstate/outline.ts';
+import { definitionOf } from '../../../core/runtime/index.ts';
+import { isFields } from '../../../core/wire/index.ts';
+import { setupOf, statesOf } from '../../../core/xstate/index.ts';
 import { type ActorType, ActorTypes, CLUSTER_META, listMachines } from '../model/actor-types.ts';
 import { REAL_ENVIRONMENT } from '../model/environment.ts';
 

@@ -1,5 +1,5 @@
-import type { ExecutorTask } from '../../../../machines/server/executor.machine.ts';
-import type { Timers } from '../../../core/runtime/ports.ts';
+import type { ExecutorTask } from '../../../../machines/server/index.ts';
+import type { Timers } from '../../../core/runtime/index.ts';
 import type { ActorTypes } from '../model/actor-types.ts';
 import type { ActorTracer } from '../step/actor-monitor.ts';
 import type { UserCodeFault } from '../step/cause.ts';

@@ -1,5 +1,5 @@
 import type { AnyEventObject } from 'xstate';
-import type { JsonText } from '../../../../machines/util/json-text.ts';
+import type { JsonText } from '../../../../machines/util/index.ts';
 import { richText } from '../../../client/wire/rich-json.ts';
 import { type Codec, describeError, isLongerThan } from '../model/values.ts';
 

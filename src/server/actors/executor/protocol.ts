@@ -1,5 +1,5 @@
 import type { AnyEventObject } from 'xstate';
-import type { JsonText } from '../../../../machines/util/json-text.ts';
+import type { JsonText } from '../../../../machines/util/index.ts';
 import type { ActorChange, ActorRow, RowDelta } from '../../wire/actor-changes.ts';
 import type { ChildRecord, Invocation } from '../model/record.ts';
 import type { SlotRequest } from '../model/sources.ts';

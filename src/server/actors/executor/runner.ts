@@ -1,6 +1,6 @@
 import type { AnyEventObject } from 'xstate';
-import { fromJson } from '../../../../machines/util/parse-json.ts';
-import { TransientMap } from '../../../core/util/transient-map.ts';
+import { fromJson } from '../../../../machines/util/index.ts';
+import { TransientMap } from '../../../core/util/index.ts';
 import type { ActorRow } from '../../wire/actor-changes.ts';
 import { diffRows } from '../../wire/delta.ts';
 import { keyOfMessage } from '../../wire/idempotency.ts';

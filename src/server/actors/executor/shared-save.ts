@@ -1,8 +1,7 @@
 import type { AnyEventObject } from 'xstate';
-import { canonical, type Json } from '../../../../machines/util/json.ts';
-import type { JsonText } from '../../../../machines/util/json-text.ts';
-import { isRunning, snapshotOf } from '../../../core/xstate/actors.ts';
+import { canonical, type Json, type JsonText } from '../../../../machines/util/index.ts';
 import { RESOLVED } from '../../../core/xstate/events.ts';
+import { isRunning, snapshotOf } from '../../../core/xstate/index.ts';
 import type { ActorRow } from '../../wire/actor-changes.ts';
 import type { LiveActor } from '../step/live-actor.ts';
 import type { SaveGroup } from '../step/run-machine.ts';

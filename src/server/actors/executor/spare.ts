@@ -1,5 +1,5 @@
-import { TICK_MS } from '../../../../machines/server/executor.machine.ts';
-import { NamedTimers } from '../../../core/platform/clock.ts';
+import { TICK_MS } from '../../../../machines/server/index.ts';
+import { NamedTimers } from '../../../core/platform/index.ts';
 import { ExecutorProcess, type ProcessListener } from './child-process.ts';
 import type { ExecutorSettings } from './messages.ts';
 

@@ -1,6 +1,6 @@
 import { createHook, executionAsyncResource } from 'node:async_hooks';
 import { getHeapStatistics } from 'node:v8';
-import type { ExecutorTask } from '../../../../machines/server/executor.machine.ts';
+import type { ExecutorTask } from '../../../../machines/server/index.ts';
 import { type ExecutorNote, formatLabel, IDLE, MODULE } from './messages.ts';
 import { board, currentTask } from './sandbox.ts';
 

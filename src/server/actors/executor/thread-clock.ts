@@ -1,5 +1,5 @@
 import { openSync, readSync } from 'node:fs';
-import { monotonicMs } from '../../../core/platform/clock.ts';
+import { monotonicMs } from '../../../core/platform/index.ts';
 
 /** The CPU time that a thread has used so far, and whether it waits for something other than a CPU. */
 type ThreadState = { readonly cpuMs: number; readonly isBlocked: boolean };

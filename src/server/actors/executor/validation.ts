@@ -1,5 +1,5 @@
 import type { AnyEventObject } from 'xstate';
-import { isFields } from '../../../core/wire/values.ts';
+import { isFields } from '../../../core/wire/index.ts';
 import { isReserved } from '../../../core/xstate/events.ts';
 import type { ActorTypes } from '../model/actor-types.ts';
 import { decodeField, type ValueText } from '../model/bodies.ts';

@@ -2,7 +2,7 @@ import type { Debugger } from 'node:inspector';
 import { Session } from 'node:inspector/promises';
 import { Socket } from 'node:net';
 import { type MessagePort, workerData } from 'node:worker_threads';
-import { sleep, sleepActive } from '../../../core/platform/clock.ts';
+import { sleep, sleepActive } from '../../../core/platform/index.ts';
 import {
   describeOverrun,
   LIMITED_SCRIPT,

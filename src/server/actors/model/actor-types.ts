@@ -1,11 +1,9 @@
 import type { AnyActorLogic, AnyStateMachine } from 'xstate';
-import type { Json } from '../../../../machines/util/json.ts';
-import { checkXStateVersion, MODULE_MACHINES } from '../../../core/runtime/introspection/machines.ts';
-import { findUnknownNames } from '../../../core/runtime/introspection/unknown-names.ts';
-import { hash } from '../../../core/util/hash.ts';
-import { UsageError } from '../../../core/util/usage.ts';
+import type { Json } from '../../../../machines/util/index.ts';
+import { checkXStateVersion, findUnknownNames, MODULE_MACHINES } from '../../../core/runtime/index.ts';
+import { hash, UsageError } from '../../../core/util/index.ts';
 import { isInlineSrc, isInternal, ROUTE, takesEvent } from '../../../core/xstate/events.ts';
-import { outlineOf, setupOf, statesOf } from '../../../core/xstate/outline.ts';
+import { outlineOf, setupOf, statesOf } from '../../../core/xstate/index.ts';
 import { DURATION_OPTIONS, durationOf } from '../../util/duration.ts';
 import { RETENTION_MS } from '../../wire/idempotency.ts';
 import { describeSpawns, describeState } from './declarations.ts';

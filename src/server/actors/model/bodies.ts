@@ -1,8 +1,7 @@
-import type { Json } from '../../../../machines/util/json.ts';
-import { fromJson } from '../../../../machines/util/parse-json.ts';
+import { fromJson, type Json } from '../../../../machines/util/index.ts';
 import { revive } from '../../../client/wire/rich-json.ts';
-import { asObject } from '../../../core/util/containers.ts';
-import { type Fields, findJsonFault, nestsTooDeep } from '../../../core/wire/values.ts';
+import { asObject } from '../../../core/util/index.ts';
+import { type Fields, findJsonFault, nestsTooDeep } from '../../../core/wire/index.ts';
 import { malformed } from '../../util/http-error.ts';
 import type { Codec } from './values.ts';
 

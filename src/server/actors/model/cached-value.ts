@@ -1,6 +1,6 @@
-import { fromJson } from '../../../../machines/util/parse-json.ts';
+import { fromJson } from '../../../../machines/util/index.ts';
 import { splitTemporalKind } from '../../../client/wire/temporal.ts';
-import { isObject } from '../../../core/util/containers.ts';
+import { isObject } from '../../../core/util/index.ts';
 import { isTagged, PLAIN } from './tagged-json.ts';
 import { type Fields, type FieldsForm, type Form, isJsonPrimitive, isShownAsStored } from './value-forms.ts';
 

@@ -1,5 +1,5 @@
 import { LRUCache } from 'lru-cache';
-import type { JsonText } from '../../../../machines/util/json-text.ts';
+import type { JsonText } from '../../../../machines/util/index.ts';
 import type { CachedValue } from './cached-value.ts';
 import { Copies, type Previous } from './copies.ts';
 

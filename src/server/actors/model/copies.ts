@@ -1,4 +1,4 @@
-import { isObject } from '../../../core/util/containers.ts';
+import { isObject } from '../../../core/util/index.ts';
 import { type CachedValue, isCached } from './cached-value.ts';
 import { PLAIN } from './tagged-json.ts';
 import { type Fields, isDateAt, isDense, needsForm } from './value-forms.ts';

@@ -1,9 +1,8 @@
 import type { AnyActorLogic, AnyStateMachine } from 'xstate';
-import { isPrimitive } from '../../../core/util/containers.ts';
-import { hash } from '../../../core/util/hash.ts';
+import { hash, isPrimitive } from '../../../core/util/index.ts';
 import { childEventType, isInlineSrc } from '../../../core/xstate/events.ts';
+import type { ChartInvocation, ChartState, ChartTransition } from '../../../core/xstate/index.ts';
 import { BUILT_IN_FIELDS } from '../../../core/xstate/layout.ts';
-import type { ChartInvocation, ChartState, ChartTransition } from '../../../core/xstate/outline.ts';
 import { normalizeSource } from './function-source.ts';
 import type { Declaration } from './record.ts';
 import { INLINE_SPAWN, listSpawnedLogics, machineOf } from './xstate.ts';

@@ -1,6 +1,5 @@
 import { LRUCache } from 'lru-cache';
-import type { Json } from '../../../../machines/util/json.ts';
-import { fromJson } from '../../../../machines/util/parse-json.ts';
+import { fromJson, type Json } from '../../../../machines/util/index.ts';
 import type { ChildRecord, Details, Invocation, InvocationKind, TimerRecord } from './record-types.ts';
 
 /**

@@ -1,6 +1,6 @@
 import type { AnyStateMachine } from 'xstate';
 import { atTime } from '../../../core/platform/step-time.ts';
-import type { Timers } from '../../../core/runtime/ports.ts';
+import type { Timers } from '../../../core/runtime/index.ts';
 import type { MigrationChain } from './migration.ts';
 import { type ChildRecord, splitName } from './record.ts';
 import { implicitInput, type Schemas } from './schemas.ts';

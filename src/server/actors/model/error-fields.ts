@@ -1,5 +1,5 @@
 import { isBinary } from '../../../client/wire/bytes.ts';
-import { createEmpty, define } from '../../../core/util/containers.ts';
+import { createEmpty, define } from '../../../core/util/index.ts';
 
 /**
  * This file decides which fields of an error are stored. Errors from libraries often contain sockets, functions, or a

@@ -1,9 +1,8 @@
 import type { AnyStateMachine, MachineContext, StateValue } from 'xstate';
 import { ERROR } from '../../../../machines/error-codes.ts';
 import { type TimeValue, timeTextOf } from '../../../client/wire/rich-json.ts';
-import { hash } from '../../../core/util/hash.ts';
-import { UsageError } from '../../../core/util/usage.ts';
-import { isFields } from '../../../core/wire/values.ts';
+import { hash, UsageError } from '../../../core/util/index.ts';
+import { isFields } from '../../../core/wire/index.ts';
 import { HttpError } from '../../util/http-error.ts';
 import type { ActorSummary, FieldValue, IndexedFields, Listing } from '../../wire/actor-changes.ts';
 import { listTerms } from './function-source.ts';

@@ -1,7 +1,7 @@
 import type { AnyStateMachine, ContextFrom, MachineContext, SnapshotFrom, StateValue } from 'xstate';
 import type { MachineOf } from '../../../client/wire/machine-types.ts';
-import { UsageError } from '../../../core/util/usage.ts';
-import { isFields } from '../../../core/wire/values.ts';
+import { UsageError } from '../../../core/util/index.ts';
+import { isFields } from '../../../core/wire/index.ts';
 
 /** This file migrates actors stored by an earlier machine version to the current version. */
 

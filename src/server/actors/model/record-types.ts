@@ -1,6 +1,6 @@
 import type { AnyEventObject } from 'xstate';
-import type { Json } from '../../../../machines/util/json.ts';
-import type { InvocationKind } from '../../../core/xstate/invocation-kind.ts';
+import type { Json } from '../../../../machines/util/index.ts';
+import type { InvocationKind } from '../../../core/xstate/index.ts';
 import type { KeySpelling, TextDelta } from '../../wire/actor-changes.ts';
 
 /** The records in the `details` of an actor's row. `details.ts` encodes them, and `record.ts` builds and reads rows. */

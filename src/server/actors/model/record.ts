@@ -1,11 +1,16 @@
-import type { Resting } from '../../../../machines/server/durable-actor.machine.ts';
-import type { Json } from '../../../../machines/util/json.ts';
-import { type JsonText, jsonObject, toJson, withoutTypes } from '../../../../machines/util/json-text.ts';
-import { fromJson } from '../../../../machines/util/parse-json.ts';
+import type { Resting } from '../../../../machines/server/index.ts';
+import {
+  fromJson,
+  type Json,
+  type JsonText,
+  jsonObject,
+  toJson,
+  withoutTypes,
+} from '../../../../machines/util/index.ts';
 import { plainText } from '../../../client/wire/rich-json.ts';
 import type { Rate, SlotLimit, WaitReason } from '../../../client/wire/waits.ts';
-import { isObject } from '../../../core/util/containers.ts';
-import { storageFault } from '../../../core/wire/values.ts';
+import { isObject } from '../../../core/util/index.ts';
+import { storageFault } from '../../../core/wire/index.ts';
 import type { ActorRow, ActorSummary, Listing } from '../../wire/actor-changes.ts';
 import type { ActorView } from '../../wire/operations.ts';
 import { type DataSource, readData, shareData, sharesData } from './child-data.ts';

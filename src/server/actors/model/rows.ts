@@ -1,6 +1,5 @@
-import type { Json } from '../../../../machines/util/json.ts';
-import { fromJson } from '../../../../machines/util/parse-json.ts';
-import { define, isPrimitive } from '../../../core/util/containers.ts';
+import { fromJson, type Json } from '../../../../machines/util/index.ts';
+import { define, isPrimitive } from '../../../core/util/index.ts';
 
 /** The stored form of a query result of postgres.js: an array with metadata, such as `count`, that is not enumerable. */
 class Rows extends Array<unknown> {

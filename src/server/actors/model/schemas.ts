@@ -1,6 +1,6 @@
 import type { StandardSchemaV1 } from '@standard-schema/spec';
 import type { AnyEventObject, AnyStateMachine } from 'xstate';
-import { UsageError } from '../../../core/util/usage.ts';
+import { UsageError } from '../../../core/util/index.ts';
 
 /**
  * The `schemas` field of a machine's `setup`, used to validate client input. It accepts any Standard Schema, such as a

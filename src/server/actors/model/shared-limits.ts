@@ -1,6 +1,5 @@
 import type { AnyActorLogic } from 'xstate';
-import { hash } from '../../../core/util/hash.ts';
-import { UsageError } from '../../../core/util/usage.ts';
+import { hash, UsageError } from '../../../core/util/index.ts';
 import type { Counter, Counters, SourceOptions } from './sources.ts';
 
 /**

@@ -1,10 +1,8 @@
 import type { AnyActorLogic, AnyEventObject, AnyStateMachine } from 'xstate';
 import { isDuration } from '../../../client/wire/temporal.ts';
 import type { Rate } from '../../../client/wire/waits.ts';
-import { isPrimitive } from '../../../core/util/containers.ts';
-import { describeNonNumber } from '../../../core/util/milliseconds.ts';
-import { inWords, UsageError } from '../../../core/util/usage.ts';
-import { isFields } from '../../../core/wire/values.ts';
+import { describeNonNumber, inWords, isPrimitive, UsageError } from '../../../core/util/index.ts';
+import { isFields } from '../../../core/wire/index.ts';
 import { detectInvocationKind } from './xstate.ts';
 
 /**

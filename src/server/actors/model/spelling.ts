@@ -1,4 +1,4 @@
-import { fromJson } from '../../../../machines/util/parse-json.ts';
+import { fromJson } from '../../../../machines/util/index.ts';
 import type { KeySpelling } from '../../wire/actor-changes.ts';
 import type { BackupRecord } from '../../wire/backup.ts';
 import { decodeDetails, encodeDetails } from './details.ts';

@@ -1,5 +1,4 @@
-import { type JsonText, TYPES_MARK, withoutTypes } from '../../../../machines/util/json-text.ts';
-import { fromJson } from '../../../../machines/util/parse-json.ts';
+import { fromJson, type JsonText, TYPES_MARK, withoutTypes } from '../../../../machines/util/index.ts';
 import type { Types } from '../../../client/wire/rich-json.ts';
 import { splitTemporalKind, temporalKindOf } from '../../../client/wire/temporal.ts';
 

@@ -6,7 +6,7 @@ import {
   isBuiltInBinary,
 } from '../../../client/wire/bytes.ts';
 import { errorFieldsOf, findAddedField, kindOf } from '../../../client/wire/rich-json.ts';
-import { nameClass } from '../../../core/util/class-name.ts';
+import { nameClass } from '../../../core/util/index.ts';
 import { isError, isRejection } from './error-fields.ts';
 import { encodeRowsMetadata } from './rows.ts';
 import { formatDate, PLAIN, TAG } from './tagged-json.ts';

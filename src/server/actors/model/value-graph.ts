@@ -1,4 +1,4 @@
-import { isObject } from '../../../core/util/containers.ts';
+import { isObject } from '../../../core/util/index.ts';
 import { type CachedValue, isCached } from './cached-value.ts';
 import type { Copies, Previous } from './copies.ts';
 import { isTagged, PLAIN } from './tagged-json.ts';

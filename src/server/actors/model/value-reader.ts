@@ -1,6 +1,6 @@
 import { isSuppression } from '../../../client/wire/rich-json.ts';
 import type { TemporalData } from '../../../client/wire/temporal.ts';
-import { asObject, define, isObject } from '../../../core/util/containers.ts';
+import { asObject, define, isObject } from '../../../core/util/index.ts';
 import { type CachedValue, isCached, type Shape } from './cached-value.ts';
 import type { Copies } from './copies.ts';
 import { createRows } from './rows.ts';

@@ -1,9 +1,8 @@
-import { TYPES_MARK, withoutTypes } from '../../../../machines/util/json-text.ts';
-import { fromJson } from '../../../../machines/util/parse-json.ts';
+import { fromJson, TYPES_MARK, withoutTypes } from '../../../../machines/util/index.ts';
 import { isBinaryKind } from '../../../client/wire/bytes.ts';
 import { Repeats } from '../../../client/wire/rich-json.ts';
 import { splitTemporalKind } from '../../../client/wire/temporal.ts';
-import { isObject } from '../../../core/util/containers.ts';
+import { isObject } from '../../../core/util/index.ts';
 import {
   CachedValue,
   type ClassRange,

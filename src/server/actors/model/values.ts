@@ -1,10 +1,8 @@
-import { withoutTypes } from '../../../../machines/util/json-text.ts';
-import { fromJson } from '../../../../machines/util/parse-json.ts';
+import { fromJson, withoutTypes } from '../../../../machines/util/index.ts';
 import { decodeBytes, isBinary } from '../../../client/wire/bytes.ts';
 import { bodyOf, isSuppression, plainText, revive } from '../../../client/wire/rich-json.ts';
 import { temporalNameOf } from '../../../client/wire/temporal.ts';
-import { asObject, define, isObject, replaceObjects } from '../../../core/util/containers.ts';
-import { UsageError } from '../../../core/util/usage.ts';
+import { asObject, define, isObject, replaceObjects, UsageError } from '../../../core/util/index.ts';
 import type { CachedValue } from './cached-value.ts';
 import type { Previous } from './copies.ts';
 import {

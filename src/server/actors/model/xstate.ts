@@ -8,29 +8,31 @@ import {
   createActor,
   type InspectionEvent,
 } from 'xstate';
-import type { Json } from '../../../../machines/util/json.ts';
+import type { Json } from '../../../../machines/util/index.ts';
+import { ACTIONS, isInlineSrc, isInternal, REJECTED, RESOLVED, STOP } from '../../../core/xstate/events.ts';
 import {
+  activeStates,
+  type ChartState,
+  detectInvocationKind,
+  findActionDelayError,
+  hasParentField,
   identify,
   interceptActions,
   interceptSystem,
   isSynced,
+  outlineOf,
+  PLACEHOLDER_LOGIC,
   type Snapshot,
   scopeOf,
   setLogic,
+  setupOf,
   snapshotOf,
   takenIn,
-} from '../../../core/xstate/actors.ts';
-import { findActionDelayError } from '../../../core/xstate/delays.ts';
-import { ACTIONS, isInlineSrc, isInternal, REJECTED, RESOLVED, STOP } from '../../../core/xstate/events.ts';
-import { detectInvocationKind } from '../../../core/xstate/invocation-kind.ts';
+} from '../../../core/xstate/index.ts';
 import { activeNodes, nodesById, patchActiveNodes } from '../../../core/xstate/layout.ts';
-import { hasParentField, PLACEHOLDER_LOGIC } from '../../../core/xstate/lazy-child.ts';
-import { activeStates, type ChartState, outlineOf, setupOf } from '../../../core/xstate/outline.ts';
 import type { InvocationKind, MachineRecord } from './record.ts';
 
-export * from '../../../core/xstate/actors.ts';
-export { completeChild, createLazyChild, deferSnapshot } from '../../../core/xstate/lazy-child.ts';
-export * from '../../../core/xstate/outline.ts';
+export * from '../../../core/xstate/index.ts';
 export { detectInvocationKind, nodesById };
 
 /**

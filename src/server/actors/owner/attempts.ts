@@ -1,4 +1,4 @@
-import { invariant } from '../../../../machines/util/assert.ts';
+import { invariant } from '../../../../machines/util/index.ts';
 import type { AttemptKind, IdempotencyKey, Outcome } from '../../wire/operations.ts';
 import type { Edit } from '../step/cause.ts';
 import { formatName } from '../step/refusals.ts';

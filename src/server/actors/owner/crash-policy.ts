@@ -1,5 +1,5 @@
-import type { ExecutorEnding, ExecutorTask } from '../../../../machines/server/executor.machine.ts';
-import { counted } from '../../../core/util/format.ts';
+import type { ExecutorEnding, ExecutorTask } from '../../../../machines/server/index.ts';
+import { counted } from '../../../core/util/index.ts';
 import type { Source } from '../model/sources.ts';
 import { formatName } from '../step/refusals.ts';
 import { CulpritSearch, type SearchStep } from './culprit-search.ts';

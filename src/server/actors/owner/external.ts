@@ -1,5 +1,5 @@
-import { fromJson } from '../../../../machines/util/parse-json.ts';
-import { findJsonFault } from '../../../core/wire/values.ts';
+import { fromJson } from '../../../../machines/util/index.ts';
+import { findJsonFault } from '../../../core/wire/index.ts';
 import type { OutboxMessage } from '../../wire/actor-changes.ts';
 import type { CallResult } from '../executor/protocol.ts';
 import { isClientEvent, type ValidateCall, type Validation } from '../executor/validation.ts';

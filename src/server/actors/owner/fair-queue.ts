@@ -1,5 +1,5 @@
-import { invariant } from '../../../../machines/util/assert.ts';
-import { TransientMap } from '../../../core/util/transient-map.ts';
+import { invariant } from '../../../../machines/util/index.ts';
+import { TransientMap } from '../../../core/util/index.ts';
 
 /** Names a source of work, from the general to the specific, such as `['timer', 'order']`. */
 export type Flow = readonly string[];

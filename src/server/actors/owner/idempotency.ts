@@ -1,9 +1,7 @@
 import { ERROR } from '../../../../machines/error-codes.ts';
 import { REQUESTS } from '../../../../machines/server/actor-requests.ts';
-import { invariant } from '../../../../machines/util/assert.ts';
-import { OMITTED } from '../../../../machines/util/json-text.ts';
-import { hash } from '../../../core/util/hash.ts';
-import { TransientMap } from '../../../core/util/transient-map.ts';
+import { invariant, OMITTED } from '../../../../machines/util/index.ts';
+import { hash, TransientMap } from '../../../core/util/index.ts';
 import type { ActorRow } from '../../wire/actor-changes.ts';
 import { buildReusedKeyError } from '../../wire/idempotency.ts';
 import { type ActorOperation, type IdempotencyKey, isPlainKey, type Outcome } from '../../wire/operations.ts';

@@ -1,6 +1,6 @@
-import type { ExecutorEnding, ExecutorTask } from '../../../../machines/server/executor.machine.ts';
-import { invariant } from '../../../../machines/util/assert.ts';
-import { hash } from '../../../core/util/hash.ts';
+import type { ExecutorEnding, ExecutorTask } from '../../../../machines/server/index.ts';
+import { invariant } from '../../../../machines/util/index.ts';
+import { hash } from '../../../core/util/index.ts';
 import type { ActorRow } from '../../wire/actor-changes.ts';
 import type { ActorReport, StepReport } from '../executor/protocol.ts';
 import { type ChildRecord, type Invocation, listInvocations } from '../model/record.ts';

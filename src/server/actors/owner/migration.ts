@@ -1,6 +1,5 @@
-import type { Json } from '../../../../machines/util/json.ts';
-import { fromJson } from '../../../../machines/util/parse-json.ts';
-import { isActiveIn } from '../../../core/util/state-paths.ts';
+import { fromJson, type Json } from '../../../../machines/util/index.ts';
+import { isActiveIn } from '../../../core/util/index.ts';
 import type { ActorSummary } from '../../wire/actor-changes.ts';
 import { type ActorType, hasTimersOrInvocations } from '../model/actor-types.ts';
 import { isLaterVersion } from '../model/migration.ts';

@@ -1,5 +1,5 @@
 import type { JsonEvent } from '../../../../machines/operations.ts';
-import { fromJson } from '../../../../machines/util/parse-json.ts';
+import { fromJson } from '../../../../machines/util/index.ts';
 import { explainEvent, splitName } from '../model/record.ts';
 import { formatName } from '../step/refusals.ts';
 import type { OwnerDependencies } from './ports.ts';

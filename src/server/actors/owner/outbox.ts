@@ -1,6 +1,6 @@
-import { invariant } from '../../../../machines/util/assert.ts';
-import { counted } from '../../../core/util/format.ts';
-import type { Notice } from '../../../core/wire/notice.ts';
+import { invariant } from '../../../../machines/util/index.ts';
+import { counted } from '../../../core/util/index.ts';
+import type { Notice } from '../../../core/wire/index.ts';
 import {
   type ActorChange,
   type MailboxCounts,

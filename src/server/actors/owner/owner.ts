@@ -1,10 +1,8 @@
 import { ERROR } from '../../../../machines/error-codes.ts';
 import type { JsonEvent } from '../../../../machines/operations.ts';
-import { invariant } from '../../../../machines/util/assert.ts';
-import { type JsonText, withoutTypes } from '../../../../machines/util/json-text.ts';
-import { fromJson } from '../../../../machines/util/parse-json.ts';
-import { innerFrames } from '../../../core/util/format.ts';
-import type { Notice } from '../../../core/wire/notice.ts';
+import { fromJson, invariant, type JsonText, withoutTypes } from '../../../../machines/util/index.ts';
+import { innerFrames } from '../../../core/util/index.ts';
+import type { Notice } from '../../../core/wire/index.ts';
 import { FAILURE_EVENT_TYPES, INIT } from '../../../core/xstate/events.ts';
 import {
   type ActorChange,

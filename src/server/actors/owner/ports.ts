@@ -1,8 +1,7 @@
-import type { JsonText } from '../../../../machines/util/json-text.ts';
+import type { JsonText } from '../../../../machines/util/index.ts';
 import type { ProgressMark } from '../../../client/wire/progress.ts';
-import type { ActorStep } from '../../../core/runtime/chart-actor.ts';
-import type { Timers } from '../../../core/runtime/ports.ts';
-import type { Notice } from '../../../core/wire/notice.ts';
+import type { ActorStep, Timers } from '../../../core/runtime/index.ts';
+import type { Notice } from '../../../core/wire/index.ts';
 import type { Executor } from '../executor/executor.ts';
 import type { ActorTypes } from '../model/actor-types.ts';
 import type { Measurement } from '../step/actor-monitor.ts';

@@ -1,4 +1,4 @@
-import { DueQueue } from '../../../core/util/due-queue.ts';
+import { DueQueue } from '../../../core/util/index.ts';
 import type { Invocation } from '../model/record.ts';
 import type { OpenInvocation } from './open-invocation.ts';
 import type { OwnerDependencies } from './ports.ts';

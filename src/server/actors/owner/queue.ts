@@ -1,5 +1,5 @@
-import { invariant } from '../../../../machines/util/assert.ts';
-import { TransientMap } from '../../../core/util/transient-map.ts';
+import { invariant } from '../../../../machines/util/index.ts';
+import { TransientMap } from '../../../core/util/index.ts';
 import type { ActorRow } from '../../wire/actor-changes.ts';
 import type { ActorOperation } from '../../wire/operations.ts';
 import { countOrders, type JobCause, type StepReport } from '../executor/protocol.ts';

@@ -1,4 +1,4 @@
-import { hash } from '../../../core/util/hash.ts';
+import { hash } from '../../../core/util/index.ts';
 import type { Counter, Source } from '../model/sources.ts';
 import { MAX_SKEW_MS, type OwnerDependencies } from './ports.ts';
 

@@ -1,5 +1,5 @@
 import { ERROR } from '../../../../machines/error-codes.ts';
-import { jsonList, jsonObject, toJson } from '../../../../machines/util/json-text.ts';
+import { jsonList, jsonObject, toJson } from '../../../../machines/util/index.ts';
 import type { ActorRow, OutboxMessage } from '../../wire/actor-changes.ts';
 import type { Outcome } from '../../wire/operations.ts';
 import type { JobCause, ShowCall, StepReport } from '../executor/protocol.ts';

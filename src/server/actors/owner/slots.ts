@@ -1,5 +1,4 @@
-import { DueQueue } from '../../../core/util/due-queue.ts';
-import { TransientMap } from '../../../core/util/transient-map.ts';
+import { DueQueue, TransientMap } from '../../../core/util/index.ts';
 import type { SlotRequest, Source } from '../model/sources.ts';
 
 /** The running count and the wait queue of one concurrency key. A source without such keys has only the key null. */

@@ -1,6 +1,6 @@
 import { ERROR } from '../../../../machines/error-codes.ts';
-import type { ExecutorEnding, ExecutorTask } from '../../../../machines/server/executor.machine.ts';
-import { invariant } from '../../../../machines/util/assert.ts';
+import type { ExecutorEnding, ExecutorTask } from '../../../../machines/server/index.ts';
+import { invariant } from '../../../../machines/util/index.ts';
 import {
   countOrders,
   type JobCause,

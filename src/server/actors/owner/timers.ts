@@ -1,4 +1,4 @@
-import { invariant } from '../../../../machines/util/assert.ts';
+import { invariant } from '../../../../machines/util/index.ts';
 import { splitName } from '../model/record.ts';
 import { FairQueue, type Flow } from './fair-queue.ts';
 import type { OwnerDependencies } from './ports.ts';

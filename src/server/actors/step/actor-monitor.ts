@@ -11,7 +11,7 @@ import {
   type Tracer,
   trace,
 } from '@opentelemetry/api';
-import { stateText } from '../../../core/runtime/plain-data.ts';
+import { stateText } from '../../../core/runtime/index.ts';
 import type { ActorOperation, ClientOutcome } from '../../wire/operations.ts';
 import { type Invocation, parseValue, splitName } from '../model/record.ts';
 import { describeError } from '../model/values.ts';

@@ -1,6 +1,6 @@
 import type { AnyEventObject } from 'xstate';
-import { isRunning } from '../../../core/xstate/actors.ts';
 import { END_EVENT_TYPES, FAILURE_EVENT_TYPES, STAND_INS } from '../../../core/xstate/events.ts';
+import { isRunning } from '../../../core/xstate/index.ts';
 import type { OutboxMessage } from '../../wire/actor-changes.ts';
 import { knowsEvent } from '../model/actor-types.ts';
 import { MAX_EVENT_PARTS } from '../model/capture.ts';

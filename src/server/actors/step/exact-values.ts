@@ -1,6 +1,5 @@
 import * as v from 'valibot';
-import { canonical, type Json } from '../../../../machines/util/json.ts';
-import { fromJson } from '../../../../machines/util/parse-json.ts';
+import { canonical, fromJson, type Json } from '../../../../machines/util/index.ts';
 import {
   binaryKindOf,
   decodeBytes,
@@ -10,9 +9,8 @@ import {
   isBuiltInBinary,
 } from '../../../client/wire/bytes.ts';
 import { plainText } from '../../../client/wire/rich-json.ts';
-import { asObject, define, isObject } from '../../../core/util/containers.ts';
-import { crc32, hash } from '../../../core/util/hash.ts';
-import { isFields } from '../../../core/wire/values.ts';
+import { asObject, crc32, define, hash, isObject } from '../../../core/util/index.ts';
+import { isFields } from '../../../core/wire/index.ts';
 import { isRejection } from '../model/error-fields.ts';
 import { isDense, isJsonPrimitive } from '../model/value-forms.ts';
 import type { Codec, Refs } from '../model/values.ts';

@@ -1,5 +1,4 @@
-import type { JsonText } from '../../../../machines/util/json-text.ts';
-import { fromJson } from '../../../../machines/util/parse-json.ts';
+import { fromJson, type JsonText } from '../../../../machines/util/index.ts';
 import { richText } from '../../../client/wire/rich-json.ts';
 import { isAfter } from '../../../core/xstate/events.ts';
 import type { ActorRow } from '../../wire/actor-changes.ts';

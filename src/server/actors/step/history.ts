@@ -1,8 +1,7 @@
 import type { JsonEvent } from '../../../../machines/operations.ts';
-import { type JsonText, jsonList, jsonObject, toJson } from '../../../../machines/util/json-text.ts';
-import { fromJson } from '../../../../machines/util/parse-json.ts';
+import { fromJson, type JsonText, jsonList, jsonObject, toJson } from '../../../../machines/util/index.ts';
 import { richText } from '../../../client/wire/rich-json.ts';
-import { replaceObjects } from '../../../core/util/containers.ts';
+import { replaceObjects } from '../../../core/util/index.ts';
 import { childEventType, INIT, REJECTED, RESOLVED } from '../../../core/xstate/events.ts';
 import type { ActorChange, ActorRow, StoredStep } from '../../wire/actor-changes.ts';
 import type { ActorTypes } from '../model/actor-types.ts';

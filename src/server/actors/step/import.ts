@@ -1,10 +1,9 @@
 import * as v from 'valibot';
 import type { AnyActorLogic, AnyStateMachine, AnyStateNode } from 'xstate';
-import type { JsonText } from '../../../../machines/util/json-text.ts';
-import { fromJson } from '../../../../machines/util/parse-json.ts';
-import { define, isPrimitive, replaceObjects } from '../../../core/util/containers.ts';
-import type { Snapshot } from '../../../core/xstate/actors.ts';
+import { fromJson, type JsonText } from '../../../../machines/util/index.ts';
+import { define, isPrimitive, replaceObjects } from '../../../core/util/index.ts';
 import { isInlineSrc, isInternal, REJECTED } from '../../../core/xstate/events.ts';
+import type { Snapshot } from '../../../core/xstate/index.ts';
 import type { ActorRow } from '../../wire/actor-changes.ts';
 import { knowsEvent } from '../model/actor-types.ts';
 import { type MachineRecord, splitName } from '../model/record.ts';

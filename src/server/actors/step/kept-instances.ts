@@ -1,7 +1,11 @@
-import { canonical, type Json } from '../../../../machines/util/json.ts';
-import { type JsonText, withoutTypes } from '../../../../machines/util/json-text.ts';
-import { fromJson } from '../../../../machines/util/parse-json.ts';
-import { define, isObject } from '../../../core/util/containers.ts';
+import {
+  canonical,
+  fromJson,
+  type Json,
+  type JsonText,
+  withoutTypes,
+} from '../../../../machines/util/index.ts';
+import { define, isObject } from '../../../core/util/index.ts';
 import { isError } from '../model/error-fields.ts';
 import { TAG } from '../model/tagged-json.ts';
 import type { Fields } from '../model/value-forms.ts';

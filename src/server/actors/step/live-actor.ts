@@ -1,7 +1,7 @@
 import type { AnyActorLogic, AnyEventObject, AnyStateMachine } from 'xstate';
-import type { JsonText } from '../../../../machines/util/json-text.ts';
+import type { JsonText } from '../../../../machines/util/index.ts';
 import { richText } from '../../../client/wire/rich-json.ts';
-import { isPrimitive, replaceObjects } from '../../../core/util/containers.ts';
+import { isPrimitive, replaceObjects } from '../../../core/util/index.ts';
 import { isAfter } from '../../../core/xstate/events.ts';
 import type { KeySpelling } from '../../wire/actor-changes.ts';
 import { type ActorType, type ActorTypes, knowsEvent } from '../model/actor-types.ts';

@@ -1,4 +1,4 @@
-import { sameJson } from '../../../../machines/util/json.ts';
+import { sameJson } from '../../../../machines/util/index.ts';
 import type { Declaration } from '../model/record.ts';
 
 /**

@@ -1,5 +1,5 @@
 import type { JsonEvent } from '../../../../machines/operations.ts';
-import { hash } from '../../../core/util/hash.ts';
+import { hash } from '../../../core/util/index.ts';
 import type { ActorRow } from '../../wire/actor-changes.ts';
 import { plainText } from '../model/values.ts';
 import type { Cause, Edit } from './cause.ts';

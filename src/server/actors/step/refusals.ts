@@ -1,8 +1,8 @@
 import type { AnyEventObject } from 'xstate';
 import { ERROR } from '../../../../machines/error-codes.ts';
-import type { CauseType } from '../../../../machines/server/durable-actor.machine.ts';
-import { fromJson } from '../../../../machines/util/parse-json.ts';
-import { stateText } from '../../../core/runtime/plain-data.ts';
+import type { CauseType } from '../../../../machines/server/index.ts';
+import { fromJson } from '../../../../machines/util/index.ts';
+import { stateText } from '../../../core/runtime/index.ts';
 import { isInternal, REJECTED, RESOLVED } from '../../../core/xstate/events.ts';
 import type { ActorRow } from '../../wire/actor-changes.ts';
 import { type ActorType, listEventTypes } from '../model/actor-types.ts';

@@ -1,12 +1,9 @@
 import type { AnyActorLogic, AnyStateMachine } from 'xstate';
-import type { Json } from '../../../../machines/util/json.ts';
-import type { JsonText } from '../../../../machines/util/json-text.ts';
-import { define } from '../../../core/util/containers.ts';
-import { isActiveIn } from '../../../core/util/state-paths.ts';
-import { isFields } from '../../../core/wire/values.ts';
-import type { Snapshot } from '../../../core/xstate/actors.ts';
-import { findDelayError } from '../../../core/xstate/delays.ts';
+import type { Json, JsonText } from '../../../../machines/util/index.ts';
+import { define, isActiveIn } from '../../../core/util/index.ts';
+import { isFields } from '../../../core/wire/index.ts';
 import { INIT, isAfter } from '../../../core/xstate/events.ts';
+import { findDelayError, type Snapshot } from '../../../core/xstate/index.ts';
 import type { ActorRow } from '../../wire/actor-changes.ts';
 import { type DataSource, readData, sharesData } from '../model/child-data.ts';
 import { describeSpawns, describeState } from '../model/declarations.ts';

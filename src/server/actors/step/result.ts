@@ -1,5 +1,5 @@
 import type { AnyEventObject } from 'xstate';
-import type { JsonText } from '../../../../machines/util/json-text.ts';
+import type { JsonText } from '../../../../machines/util/index.ts';
 import type { ActorChange, ActorRow, OutboxMessage } from '../../wire/actor-changes.ts';
 import type { Outcome } from '../../wire/operations.ts';
 import type { LiveActor } from './live-actor.ts';

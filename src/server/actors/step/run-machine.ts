@@ -1,10 +1,10 @@
 import type { AnyEventObject } from 'xstate';
 import { isRequestType } from '../../../../machines/server/actor-requests.ts';
-import type { Resting } from '../../../../machines/server/durable-actor.machine.ts';
-import { jsonList } from '../../../../machines/util/json-text.ts';
-import { bytesOfJson } from '../../../core/wire/values.ts';
-import { isRunning, snapshotOf } from '../../../core/xstate/actors.ts';
+import type { Resting } from '../../../../machines/server/index.ts';
+import { jsonList } from '../../../../machines/util/index.ts';
+import { bytesOfJson } from '../../../core/wire/index.ts';
 import { END_EVENT_TYPES } from '../../../core/xstate/events.ts';
+import { isRunning, snapshotOf } from '../../../core/xstate/index.ts';
 import { type ActorRow, measureRow, type OutboxMessage } from '../../wire/actor-changes.ts';
 import { encodeRow } from '../../wire/actor-encoding.ts';
 import type { ActorType, ActorTypes } from '../model/actor-types.ts';

@@ -1,5 +1,5 @@
-import { canonical, type Json } from '../../../../machines/util/json.ts';
-import { hash } from '../../../core/util/hash.ts';
+import { canonical, type Json } from '../../../../machines/util/index.ts';
+import { hash } from '../../../core/util/index.ts';
 import type { ActorRow } from '../../wire/actor-changes.ts';
 import type { ActorView } from '../../wire/operations.ts';
 import { MAX_SHARED, shareData } from '../model/child-data.ts';

@@ -1,4 +1,4 @@
-import { isActiveIn } from '../../../core/util/state-paths.ts';
+import { isActiveIn } from '../../../core/util/index.ts';
 import type { ActorRow, OutboxMessage } from '../../wire/actor-changes.ts';
 import { type ActorType, type ActorTypes, listEventTypes } from '../model/actor-types.ts';
 import {

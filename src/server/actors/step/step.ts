@@ -6,10 +6,10 @@ import {
   type DurableActorEvent,
   durableActorMachine,
   type Resting,
-} from '../../../../machines/server/durable-actor.machine.ts';
-import { invariant } from '../../../../machines/util/assert.ts';
-import { createStepper } from '../../../core/runtime/step.ts';
-import { snapshotOf } from '../../../core/xstate/actors.ts';
+} from '../../../../machines/server/index.ts';
+import { invariant } from '../../../../machines/util/index.ts';
+import { createStepper } from '../../../core/runtime/index.ts';
+import { snapshotOf } from '../../../core/xstate/index.ts';
 import type { ActorRow } from '../../wire/actor-changes.ts';
 import type { ActorType, ActorTypes } from '../model/actor-types.ts';
 import { hasFailed, isStale, refillFields } from '../model/indexes.ts';

@@ -1,6 +1,6 @@
 import type { AnyActorLogic, AnyStateMachine } from 'xstate';
-import type { Json } from '../../../../machines/util/json.ts';
-import { type ChartState, statesOf } from '../../../core/xstate/outline.ts';
+import type { Json } from '../../../../machines/util/index.ts';
+import { type ChartState, statesOf } from '../../../core/xstate/index.ts';
 import { describeSpawns, describeState, statePathOf } from '../model/declarations.ts';
 import type { ChildRecord, Declaration } from '../model/record.ts';
 import { listSpawns } from '../model/xstate.ts';

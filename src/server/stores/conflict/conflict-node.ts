@@ -2,35 +2,35 @@ import { map, type Observable, Subject } from 'rxjs';
 import type { VersionVector } from '../../../../machines/clocks/version-vector.ts';
 import type { Mode, StoreOperation } from '../../../../machines/conflict-store/operations.ts';
 import { ERROR } from '../../../../machines/error-codes.ts';
-import { addParents, prune } from '../../../../machines/register/lineage.ts';
-import type { LwwEntry } from '../../../../machines/register/lww-entry.ts';
-import type { Versions } from '../../../../machines/register/versions.ts';
+import { addParents, type LwwEntry, prune, type Versions } from '../../../../machines/register/index.ts';
+import type { TokenVerdict } from '../../../../machines/session/index.ts';
 import { type ClockToken, formatToken, type SignedEvent } from '../../../../machines/session/token.ts';
-import type { TokenVerdict } from '../../../../machines/session/token-wait.machine.ts';
-import { canonical } from '../../../../machines/util/json.ts';
-import { fromJson } from '../../../../machines/util/parse-json.ts';
-import { afterThisTurn, monotonicMs, NamedTimers, sleep, wallMs } from '../../../core/platform/clock.ts';
-import { freshSeed, randomId, randomSecret } from '../../../core/platform/entropy.ts';
-import { HEAP_LIMIT_BYTES } from '../../../core/platform/heap.ts';
-import type { Line } from '../../../core/platform/lines.ts';
-import { ConflictStoreReplica } from '../../../core/replica/gossip/conflict-store-replica.ts';
-import { isTombstone } from '../../../core/replica/gossip/items.ts';
-import type { PeerProgress, Readiness } from '../../../core/replica/gossip/readiness.ts';
-import type { CopyRequest } from '../../../core/replica/gossip/receipts.ts';
-import type { DirectorySpace } from '../../../core/replica/open-disk.ts';
+import { canonical, fromJson } from '../../../../machines/util/index.ts';
 import {
-  type Growth,
-  NodeStreams,
-  type OpenedDisk,
-  type StoreOptions,
-} from '../../../core/replica/replica.ts';
-import { emit, listen } from '../../../core/runtime/chart-actor.ts';
-import type { Tracer } from '../../../core/trace/tracer.ts';
-import { formatBytes, formatNumber } from '../../../core/util/format.ts';
-import { sortedMap } from '../../../core/util/sorted-map.ts';
-import { TransientMap } from '../../../core/util/transient-map.ts';
-import { keyValueProtocol } from '../../../core/wire/messages.ts';
-import type { Notice } from '../../../core/wire/notice.ts';
+  afterThisTurn,
+  freshSeed,
+  HEAP_LIMIT_BYTES,
+  type Line,
+  monotonicMs,
+  NamedTimers,
+  randomId,
+  randomSecret,
+  sleep,
+  wallMs,
+} from '../../../core/platform/index.ts';
+import {
+  ConflictStoreReplica,
+  type CopyRequest,
+  isTombstone,
+  type PeerProgress,
+  type Readiness,
+} from '../../../core/replica/gossip/index.ts';
+import { type Growth, NodeStreams, type OpenedDisk, type StoreOptions } from '../../../core/replica/index.ts';
+import type { DirectorySpace } from '../../../core/replica/open-disk.ts';
+import { emit, listen } from '../../../core/runtime/index.ts';
+import type { Tracer } from '../../../core/trace/index.ts';
+import { formatBytes, formatNumber, sortedMap, TransientMap } from '../../../core/util/index.ts';
+import { keyValueProtocol, type Notice } from '../../../core/wire/index.ts';
 import { isForeign, type PeerState, type PeerTransport } from '../../transport/peer-transport.ts';
 import { toSortable } from '../../util/sortable.ts';
 import type { ClientOutcome } from '../../wire/operations.ts';

@@ -1,9 +1,9 @@
 import { deflateSync, inflateSync } from 'node:zlib';
 import * as v from 'valibot';
 import type { VersionVector } from '../../../../machines/clocks/version-vector.ts';
-import { MAX_COUNT } from '../../../../machines/register/owner.ts';
-import { fromJson } from '../../../../machines/util/parse-json.ts';
-import { formatLanes, hashItem } from '../../../core/replica/gossip/digest-trie.ts';
+import { MAX_COUNT } from '../../../../machines/register/index.ts';
+import { fromJson } from '../../../../machines/util/index.ts';
+import { formatLanes, hashItem } from '../../../core/replica/gossip/index.ts';
 import type { Signer } from './signer.ts';
 
 /**

@@ -1,12 +1,10 @@
 import { join } from '../../../../machines/clocks/version-vector.ts';
 import type { Mode } from '../../../../machines/conflict-store/operations.ts';
-import { monotonicMs, sleep } from '../../../core/platform/clock.ts';
-import { listCurrentMembers } from '../../../core/replica/gossip/cluster-metadata.ts';
-import type { StoreCounters } from '../../../core/replica/gossip/item-journal.ts';
-import { NodeStreams } from '../../../core/replica/replica.ts';
-import { StorageError } from '../../../core/storage/storage-error.ts';
-import type { Superblock } from '../../../core/storage/superblock.ts';
-import { keyValueProtocol } from '../../../core/wire/messages.ts';
+import { monotonicMs, sleep } from '../../../core/platform/index.ts';
+import { listCurrentMembers, type StoreCounters } from '../../../core/replica/gossip/index.ts';
+import { NodeStreams } from '../../../core/replica/index.ts';
+import { StorageError, type Superblock } from '../../../core/storage/index.ts';
+import { keyValueProtocol } from '../../../core/wire/index.ts';
 import { isForeign, type PeerTransport, type TransportOptions } from '../../transport/peer-transport.ts';
 import { PeerWire } from '../peer-wire.ts';
 

@@ -1,4 +1,4 @@
-import type { ClusterMetadata } from '../../../core/replica/gossip/cluster-metadata.ts';
+import type { ClusterMetadata } from '../../../core/replica/gossip/index.ts';
 import { computeHmac, isSameSignature } from '../../util/hmac.ts';
 
 /** A signature has the first 128 bits of its HMAC. */

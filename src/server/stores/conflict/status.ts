@@ -1,5 +1,5 @@
-import type { PeerProgress } from '../../../core/replica/gossip/readiness.ts';
-import { formatMs } from '../../../core/util/format.ts';
+import type { PeerProgress } from '../../../core/replica/gossip/index.ts';
+import { formatMs } from '../../../core/util/index.ts';
 import type { ConflictNode } from './conflict-node.ts';
 
 /** The limits above which `GET /status` warns. examples/alerts.yml has the same. */

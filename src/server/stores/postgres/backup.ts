@@ -1,6 +1,6 @@
 import { interval } from 'rxjs';
 import { ERROR } from '../../../../machines/error-codes.ts';
-import { fromJson } from '../../../../machines/util/parse-json.ts';
+import { fromJson } from '../../../../machines/util/index.ts';
 import type { BackupHeader, BackupStore } from '../../actors/backup-store.ts';
 import type { OutboxMessage, StoredStep } from '../../wire/actor-changes.ts';
 import { encodeRow, encodeStep } from '../../wire/actor-encoding.ts';

@@ -1,5 +1,5 @@
-import { hash } from '../../../core/util/hash.ts';
-import { statesOf } from '../../../core/xstate/outline.ts';
+import { hash } from '../../../core/util/index.ts';
+import { statesOf } from '../../../core/xstate/index.ts';
 import type { ActorType, ActorTypes } from '../../actors/model/actor-types.ts';
 
 /**

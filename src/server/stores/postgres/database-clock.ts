@@ -1,5 +1,5 @@
-import { monotonicMs, wallMs } from '../../../core/platform/clock.ts';
-import { formatMs } from '../../../core/util/format.ts';
+import { monotonicMs, wallMs } from '../../../core/platform/index.ts';
+import { formatMs } from '../../../core/util/index.ts';
 import { MAX_SKEW_MS } from '../../actors/owner/ports.ts';
 
 /**

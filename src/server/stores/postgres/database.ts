@@ -1,18 +1,16 @@
 import type { Socket } from 'node:net';
 import { context, createContextKey, ROOT_CONTEXT } from '@opentelemetry/api';
 import pg from 'pg';
-import { fromJson } from '../../../../machines/util/parse-json.ts';
-import { monotonicMs, NamedTimers } from '../../../core/platform/clock.ts';
-import type { Logger } from '../../../core/platform/log.ts';
-import { hash } from '../../../core/util/hash.ts';
-import { UsageError } from '../../../core/util/usage.ts';
+import { fromJson } from '../../../../machines/util/index.ts';
+import { type Logger, monotonicMs, NamedTimers } from '../../../core/platform/index.ts';
+import { hash, UsageError } from '../../../core/util/index.ts';
 import {
   ClusterFormat,
   canOpen,
   describeWriter,
   FULL_STOP_ADVICE,
   PREVIOUS_FORMAT,
-} from '../../../core/wire/format.ts';
+} from '../../../core/wire/index.ts';
 import { isAway, type Use } from './host.ts';
 import { fenceOutdatedWorkers, type Installed, migrate, needsMigration, readInstalled } from './migrate.ts';
 import {

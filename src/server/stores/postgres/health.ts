@@ -1,4 +1,4 @@
-import { counted, formatMs } from '../../../core/util/format.ts';
+import { counted, formatMs } from '../../../core/util/index.ts';
 import { HttpError } from '../../util/http-error.ts';
 import { DatabaseFailure } from './database.ts';
 import type { OldTransactions } from './old-transactions.ts';

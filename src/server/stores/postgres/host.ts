@@ -1,5 +1,5 @@
 import pg from 'pg';
-import { monotonicMs } from '../../../core/platform/clock.ts';
+import { monotonicMs } from '../../../core/platform/index.ts';
 import { enforce } from './security.ts';
 import type { HostConfigs } from './url.ts';
 

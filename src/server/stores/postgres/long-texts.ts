@@ -1,5 +1,5 @@
 import { hash } from 'node:crypto';
-import { fromJson } from '../../../../machines/util/parse-json.ts';
+import { fromJson } from '../../../../machines/util/index.ts';
 import type { DeltaPiece, TextDelta } from '../../wire/actor-changes.ts';
 import { appendPiece, composeDeltas, joinPieces, lengthAfter, lengthOfPiece } from '../../wire/delta.ts';
 

@@ -1,4 +1,4 @@
-import { fromJson } from '../../../../machines/util/parse-json.ts';
+import { fromJson } from '../../../../machines/util/index.ts';
 import {
   type ActorFilter,
   type ActorService,

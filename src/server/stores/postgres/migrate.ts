@@ -1,6 +1,6 @@
-import { randomId } from '../../../core/platform/entropy.ts';
-import { hash } from '../../../core/util/hash.ts';
-import { FORMAT, PREVIOUS_FORMAT } from '../../../core/wire/format.ts';
+import { randomId } from '../../../core/platform/index.ts';
+import { hash } from '../../../core/util/index.ts';
+import { FORMAT, PREVIOUS_FORMAT } from '../../../core/wire/index.ts';
 import { handOverNewObjects, listObjects } from './migration-owner.ts';
 import type { Query } from './migration-query.ts';
 import { FUNCTIONS, MIGRATIONS } from './schema.ts';

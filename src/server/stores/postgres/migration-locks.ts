@@ -1,4 +1,4 @@
-import { monotonicMs } from '../../../core/platform/clock.ts';
+import { monotonicMs } from '../../../core/platform/index.ts';
 import type { Query } from './migration-query.ts';
 import { VIEWS } from './schema.ts';
 

@@ -1,5 +1,4 @@
-import { monotonicMs, NamedTimers } from '../../../core/platform/clock.ts';
-import type { Logger } from '../../../core/platform/log.ts';
+import { type Logger, monotonicMs, NamedTimers } from '../../../core/platform/index.ts';
 import { type Database, DatabaseFailure } from './database.ts';
 
 /** The oldest open transaction. Without `pg_read_all_stats`, `state` and `age_ms` are null for other users. */

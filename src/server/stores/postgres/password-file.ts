@@ -1,5 +1,5 @@
 import { readFile, stat } from 'node:fs/promises';
-import { decodeText } from '../../../core/util/utf8.ts';
+import { decodeText } from '../../../core/util/index.ts';
 
 /** The driver has a reader for this format, but takes the file only from the environment. */
 

@@ -1,6 +1,5 @@
 import type pg from 'pg';
-import { monotonicMs } from '../../../core/platform/clock.ts';
-import type { Logger } from '../../../core/platform/log.ts';
+import { type Logger, monotonicMs } from '../../../core/platform/index.ts';
 import { DatabaseHost, isAway, type Use } from './host.ts';
 import type { HostConfigs } from './url.ts';
 

@@ -1,7 +1,6 @@
 import { ERROR } from '../../../../machines/error-codes.ts';
-import type { JsonText } from '../../../../machines/util/json-text.ts';
-import { fromJson } from '../../../../machines/util/parse-json.ts';
-import { afterThisTurn, wallMs } from '../../../core/platform/clock.ts';
+import { fromJson, type JsonText } from '../../../../machines/util/index.ts';
+import { afterThisTurn, wallMs } from '../../../core/platform/index.ts';
 import {
   type ActorFilter,
   type ActorService,

@@ -1,9 +1,8 @@
 import { Subject } from 'rxjs';
 import { ERROR } from '../../../../machines/error-codes.ts';
-import { fromJson } from '../../../../machines/util/parse-json.ts';
-import { monotonicMs, NamedTimers, wallMs } from '../../../core/platform/clock.ts';
-import type { Line } from '../../../core/platform/lines.ts';
-import { TransientMap } from '../../../core/util/transient-map.ts';
+import { fromJson } from '../../../../machines/util/index.ts';
+import { type Line, monotonicMs, NamedTimers, wallMs } from '../../../core/platform/index.ts';
+import { TransientMap } from '../../../core/util/index.ts';
 import type { StoreResponse } from '../../actors/actor-service.ts';
 import { nameOf } from '../../actors/model/record.ts';
 import type { ReplyCallback } from '../../actors/owner/idempotency.ts';

@@ -1,7 +1,6 @@
 import { createHash } from 'node:crypto';
-import type { JsonText } from '../../../../machines/util/json-text.ts';
-import { fromJson } from '../../../../machines/util/parse-json.ts';
-import { fmix32, hash } from '../../../core/util/hash.ts';
+import { fromJson, type JsonText } from '../../../../machines/util/index.ts';
+import { fmix32, hash } from '../../../core/util/index.ts';
 import { damagedRow } from '../../actors/model/record.ts';
 import {
   type ActorChange,

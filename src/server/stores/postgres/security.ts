@@ -1,8 +1,8 @@
 import { readFileSync } from 'node:fs';
 import type { ConnectionOptions } from 'node:tls';
 import type { Client } from 'pg';
-import { formatFileOption } from '../../../core/platform/secret-files.ts';
-import { oneOf, UsageError } from '../../../core/util/usage.ts';
+import { formatFileOption } from '../../../core/platform/index.ts';
+import { oneOf, UsageError } from '../../../core/util/index.ts';
 
 /**
  * Handles the security-related connection parameters of libpq 18. The `pg` driver silently ignores most of them, so

@@ -1,5 +1,5 @@
-import type { Claim } from '../../../../machines/server/ownership.machine.ts';
-import { monotonicMs, NamedTimers, pause } from '../../../core/platform/clock.ts';
+import type { Claim } from '../../../../machines/server/index.ts';
+import { monotonicMs, NamedTimers, pause } from '../../../core/platform/index.ts';
 import { type Database, DatabaseFailure, type Query, underLease } from './database.ts';
 
 export type SessionDependencies = {

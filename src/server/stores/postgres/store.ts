@@ -1,9 +1,8 @@
 import { LRUCache } from 'lru-cache';
-import type { Claim } from '../../../../machines/server/ownership.machine.ts';
-import { fromJson } from '../../../../machines/util/parse-json.ts';
-import { afterThisTurn, monotonicMs } from '../../../core/platform/clock.ts';
-import { hash } from '../../../core/util/hash.ts';
-import { TransientMap } from '../../../core/util/transient-map.ts';
+import type { Claim } from '../../../../machines/server/index.ts';
+import { fromJson } from '../../../../machines/util/index.ts';
+import { afterThisTurn, monotonicMs } from '../../../core/platform/index.ts';
+import { hash, TransientMap } from '../../../core/util/index.ts';
 import { nameOf } from '../../actors/model/record.ts';
 import type { ActorStore, Loaded } from '../../actors/owner/store.ts';
 import type { TransferSize } from '../../util/transfer-size.ts';

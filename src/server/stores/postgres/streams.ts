@@ -1,6 +1,6 @@
-import type { JsonText } from '../../../../machines/util/json-text.ts';
-import { monotonicMs } from '../../../core/platform/clock.ts';
-import type { Timers } from '../../../core/runtime/ports.ts';
+import type { JsonText } from '../../../../machines/util/index.ts';
+import { monotonicMs } from '../../../core/platform/index.ts';
+import type { Timers } from '../../../core/runtime/index.ts';
 import type { ChangeSink, PreparedStream } from '../../actors/actor-service.ts';
 import { nameOf, responseText } from '../../actors/model/record.ts';
 import { changesGone, HttpError, unavailable } from '../../util/http-error.ts';

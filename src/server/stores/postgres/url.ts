@@ -1,8 +1,8 @@
 import { userInfo } from 'node:os';
 import type { ClientConfig } from 'pg';
 import { parse, toClientConfig } from 'pg-connection-string';
-import { describeFileError, formatFileOption } from '../../../core/platform/secret-files.ts';
-import { oneOf, UsageError } from '../../../core/util/usage.ts';
+import { describeFileError, formatFileOption } from '../../../core/platform/index.ts';
+import { oneOf, UsageError } from '../../../core/util/index.ts';
 import { isLoopbackHost } from '../../transport/sockets.ts';
 import { findPassword } from './password-file.ts';
 import { buildTlsOptions, checkSecurity, type Demands, SECURITY_VARIABLES } from './security.ts';

@@ -6,21 +6,20 @@ import {
   ownershipMachine,
   shareOf,
   splitSurplus,
-} from '../../../../machines/server/ownership.machine.ts';
+} from '../../../../machines/server/index.ts';
 import {
   afterThisTurn,
+  type Logger,
   monotonicMs,
   NamedTimers,
+  packageVersion,
   pause,
+  randomId,
   sleep,
   wallMs,
-} from '../../../core/platform/clock.ts';
-import { randomId } from '../../../core/platform/entropy.ts';
-import type { Logger } from '../../../core/platform/log.ts';
-import { packageVersion } from '../../../core/platform/package.ts';
-import { ChartActor, emit, listen } from '../../../core/runtime/chart-actor.ts';
-import { createStepper } from '../../../core/runtime/step.ts';
-import { counted } from '../../../core/util/format.ts';
+} from '../../../core/platform/index.ts';
+import { ChartActor, createStepper, emit, listen } from '../../../core/runtime/index.ts';
+import { counted } from '../../../core/util/index.ts';
 import { Owner } from '../../actors/owner/owner.ts';
 import type { EmittedProgress, OwnerDependencies } from '../../actors/owner/ports.ts';
 import type { StopTimeout } from '../../actors/owner/wind-down.ts';

@@ -1,9 +1,7 @@
-import { monotonicMs, sleep } from '../../../core/platform/clock.ts';
-import type { HttpAddress } from '../../../core/platform/http-address.ts';
-import { requestJson } from '../../../core/platform/request-json.ts';
-import type { AdminTransport } from '../../../core/replica/membership-changes.ts';
-import { UsageError } from '../../../core/util/usage.ts';
-import { isFields } from '../../../core/wire/values.ts';
+import { type HttpAddress, monotonicMs, requestJson, sleep } from '../../../core/platform/index.ts';
+import type { AdminTransport } from '../../../core/replica/index.ts';
+import { UsageError } from '../../../core/util/index.ts';
+import { isFields } from '../../../core/wire/index.ts';
 
 const PATHS: { readonly [type: string]: string } = {
   members: '/members?progress=true',

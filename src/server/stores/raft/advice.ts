@@ -1,8 +1,6 @@
-import { allVoters, isQuorum } from '../../../../machines/raft/membership.ts';
-import type { Membership } from '../../../../machines/raft/types.ts';
-import type { DiskUse } from '../../../core/storage/files/disk-space.ts';
-import { formatBytes } from '../../../core/util/format.ts';
-import { inWords } from '../../../core/util/usage.ts';
+import { allVoters, isQuorum, type Membership } from '../../../../machines/raft/index.ts';
+import type { DiskUse } from '../../../core/storage/files/index.ts';
+import { formatBytes, inWords } from '../../../core/util/index.ts';
 import { describeFullDisk } from '../disk-watch.ts';
 
 /** The warnings of a Raft node that tell an operator what to do. Each names only steps that work in the cluster's state. */

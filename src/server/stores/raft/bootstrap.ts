@@ -1,9 +1,9 @@
 import { ERROR } from '../../../../machines/error-codes.ts';
-import type { NodeMessage } from '../../../../machines/maelstrom/events.ts';
-import { lastIndex } from '../../../../machines/raft/log.ts';
-import { monotonicMs, pollUntil } from '../../../core/platform/clock.ts';
+import type { NodeMessage } from '../../../../machines/maelstrom/index.ts';
+import { lastIndex } from '../../../../machines/raft/index.ts';
+import { monotonicMs, pollUntil } from '../../../core/platform/index.ts';
 import type { RaftReplica } from '../../../core/replica/raft/index.ts';
-import type { Notice } from '../../../core/wire/notice.ts';
+import type { Notice } from '../../../core/wire/index.ts';
 import type { PeerTransport } from '../../transport/peer-transport.ts';
 import { operationFailed, unavailable } from '../../util/http-error.ts';
 import { describeSurvivors } from './advice.ts';

@@ -1,7 +1,6 @@
-import type { Progress, RaftContext } from '../../../../machines/raft/context.ts';
-import { bytesOf } from '../../../../machines/raft/log.ts';
+import { bytesOf, type Progress, type RaftContext } from '../../../../machines/raft/index.ts';
 import type { SnapshotProgress } from '../../../core/replica/raft/index.ts';
-import { counted, formatBytes, formatNumber } from '../../../core/util/format.ts';
+import { counted, formatBytes, formatNumber } from '../../../core/util/index.ts';
 
 /** The progress of a follower that is more than a second behind its leader. */
 export type CatchUp = {

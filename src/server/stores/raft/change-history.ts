@@ -1,4 +1,4 @@
-import type { JsonText } from '../../../../machines/util/json-text.ts';
+import type { JsonText } from '../../../../machines/util/index.ts';
 import type { ActorSummary } from '../../wire/actor-changes.ts';
 
 /** A committed step or deletion of the actor with the name `key`. */

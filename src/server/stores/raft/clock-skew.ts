@@ -1,6 +1,6 @@
-import type { NodeMessage } from '../../../../machines/maelstrom/events.ts';
-import type { Ports } from '../../../core/runtime/ports.ts';
-import type { Notice } from '../../../core/wire/notice.ts';
+import type { NodeMessage } from '../../../../machines/maelstrom/index.ts';
+import type { Ports } from '../../../core/runtime/index.ts';
+import type { Notice } from '../../../core/wire/index.ts';
 import { MAX_SKEW_MS } from '../../actors/owner/ports.ts';
 
 type Body = Parameters<Ports['wire']['send']>[2];

@@ -1,10 +1,10 @@
 import { ERROR } from '../../../../machines/error-codes.ts';
-import { lastIndex } from '../../../../machines/raft/log.ts';
-import { monotonicMs, pause } from '../../../core/platform/clock.ts';
+import { lastIndex } from '../../../../machines/raft/index.ts';
+import { monotonicMs, pause } from '../../../core/platform/index.ts';
 import type { DirectorySpace } from '../../../core/replica/open-disk.ts';
-import type { Disk } from '../../../core/runtime/ports.ts';
-import { type DiskUse, spaceForDeletions } from '../../../core/storage/files/disk-space.ts';
-import { messageOf } from '../../../core/util/format.ts';
+import type { Disk } from '../../../core/runtime/index.ts';
+import { type DiskUse, spaceForDeletions } from '../../../core/storage/files/index.ts';
+import { messageOf } from '../../../core/util/index.ts';
 import { operationFailed, unavailable } from '../../util/http-error.ts';
 import type { DiskWatch } from '../disk-watch.ts';
 import type { ServedReplica } from './state/served-state.ts';

@@ -1,5 +1,5 @@
-import { spaceForDeletions } from '../../../core/storage/files/disk-space.ts';
-import type { Notice } from '../../../core/wire/notice.ts';
+import { spaceForDeletions } from '../../../core/storage/files/index.ts';
+import type { Notice } from '../../../core/wire/index.ts';
 import type { DiskWatch } from '../disk-watch.ts';
 import { describeLackOfSpace } from './advice.ts';
 import { limitDeletions } from './compaction.ts';

@@ -1,8 +1,8 @@
 import { ERROR } from '../../../../machines/error-codes.ts';
-import type { Snapshots } from '../../../../machines/raft/context.ts';
+import type { Snapshots } from '../../../../machines/raft/index.ts';
 import { REQUESTS } from '../../../../machines/server/actor-requests.ts';
-import type { Timers } from '../../../core/runtime/ports.ts';
-import type { DiskUse } from '../../../core/storage/files/disk-space.ts';
+import type { Timers } from '../../../core/runtime/index.ts';
+import type { DiskUse } from '../../../core/storage/files/index.ts';
 import type { StoreResponse } from '../../actors/actor-service.ts';
 import { type ClientOperation, isForOwner, type LoggedOperation, SCRUB } from '../../wire/operations.ts';
 import { listSteps } from '../../wire/transactions.ts';

@@ -1,13 +1,10 @@
 import * as v from 'valibot';
-import { lastIndex } from '../../../../machines/raft/log.ts';
-import { isVoter } from '../../../../machines/raft/membership.ts';
-import { isRecovering } from '../../../../machines/raft/recovery.ts';
-import { parseJson } from '../../../../machines/util/parse-json.ts';
-import type { Line } from '../../../core/platform/lines.ts';
-import { packageVersion } from '../../../core/platform/package.ts';
+import { isRecovering, isVoter, lastIndex } from '../../../../machines/raft/index.ts';
+import { parseJson } from '../../../../machines/util/index.ts';
+import { type Line, packageVersion } from '../../../core/platform/index.ts';
 import { describeReplay } from '../../../core/replica/raft/index.ts';
-import type { DiskUse } from '../../../core/storage/files/disk-space.ts';
-import type { Notice } from '../../../core/wire/notice.ts';
+import type { DiskUse } from '../../../core/storage/files/index.ts';
+import type { Notice } from '../../../core/wire/index.ts';
 import type { PeerTransport } from '../../transport/peer-transport.ts';
 import type { DiskWatch } from '../disk-watch.ts';
 import {

@@ -1,12 +1,12 @@
-import { type JsonRequest, requestJson } from '../../../core/platform/request-json.ts';
+import { type JsonRequest, requestJson } from '../../../core/platform/index.ts';
 import {
   type AdminTransport,
   changeMembers,
   fetchMembers,
   listMembers,
-} from '../../../core/replica/membership-changes.ts';
-import { UsageError } from '../../../core/util/usage.ts';
-import { isFields } from '../../../core/wire/values.ts';
+} from '../../../core/replica/index.ts';
+import { UsageError } from '../../../core/util/index.ts';
+import { isFields } from '../../../core/wire/index.ts';
 import { atHost } from '../../transport/address-exchange.ts';
 import type { Invitation } from '../saved-invitation.ts';
 

@@ -1,9 +1,9 @@
-import { monotonicMs, pause } from '../../../core/platform/clock.ts';
+import { monotonicMs, pause } from '../../../core/platform/index.ts';
 import { hasItem } from '../../../core/replica/raft/index.ts';
-import type { DiskUse } from '../../../core/storage/files/disk-space.ts';
-import { isStorageError } from '../../../core/storage/storage-error.ts';
-import { formatBytes } from '../../../core/util/format.ts';
-import type { ClusterFormat } from '../../../core/wire/format.ts';
+import type { DiskUse } from '../../../core/storage/files/index.ts';
+import { isStorageError } from '../../../core/storage/index.ts';
+import { formatBytes } from '../../../core/util/index.ts';
+import type { ClusterFormat } from '../../../core/wire/index.ts';
 import type { StoreResponse } from '../../actors/actor-service.ts';
 import type { ActorTypes } from '../../actors/model/actor-types.ts';
 import { nameOf } from '../../actors/model/record.ts';

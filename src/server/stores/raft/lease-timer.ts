@@ -1,6 +1,6 @@
 import { unlessCorrupt } from '../../../core/replica/raft/index.ts';
-import type { Ports } from '../../../core/runtime/ports.ts';
-import type { Notice } from '../../../core/wire/notice.ts';
+import type { Ports } from '../../../core/runtime/index.ts';
+import type { Notice } from '../../../core/wire/index.ts';
 import type { StoreResponse } from '../../actors/actor-service.ts';
 import type { KeepAliveOperation, LeaseOperation, RenewLeasesOperation } from '../../wire/operations.ts';
 import { MAX_LEAD_MS } from './keys/lease-clock.ts';

@@ -1,29 +1,36 @@
 import { type Observable, Subject } from 'rxjs';
 import { ERROR } from '../../../../machines/error-codes.ts';
-import type { Entry } from '../../../../machines/raft/events.ts';
-import { isMember } from '../../../../machines/raft/membership.ts';
-import { hasActiveMajority } from '../../../../machines/raft/replication.ts';
-import type { RaftSettings } from '../../../../machines/raft/settings.ts';
+import {
+  type Entry,
+  hasActiveMajority,
+  isMember,
+  type RaftSettings,
+} from '../../../../machines/raft/index.ts';
 import {
   afterThisTurn,
+  freshSeed,
+  HEAP_LIMIT_BYTES,
+  type Line,
   monotonicMs,
   NamedTimers,
   pause,
   pollUntil,
+  randomId,
   wallMs,
-} from '../../../core/platform/clock.ts';
-import { freshSeed, randomId } from '../../../core/platform/entropy.ts';
-import { HEAP_LIMIT_BYTES } from '../../../core/platform/heap.ts';
-import type { Line } from '../../../core/platform/lines.ts';
+} from '../../../core/platform/index.ts';
+import { NodeStreams, type OpenedDisk } from '../../../core/replica/index.ts';
 import type { DirectorySpace } from '../../../core/replica/open-disk.ts';
 import { unlessCorrupt } from '../../../core/replica/raft/index.ts';
-import { NodeStreams, type OpenedDisk } from '../../../core/replica/replica.ts';
-import { emit, listen } from '../../../core/runtime/chart-actor.ts';
-import { FAILURE_DETECTOR_TIMERS, type Ports, type Timers } from '../../../core/runtime/ports.ts';
-import type { DiskUse } from '../../../core/storage/files/disk-space.ts';
-import type { Tracer } from '../../../core/trace/tracer.ts';
-import type { ClusterFormat } from '../../../core/wire/format.ts';
-import type { Notice } from '../../../core/wire/notice.ts';
+import {
+  emit,
+  FAILURE_DETECTOR_TIMERS,
+  listen,
+  type Ports,
+  type Timers,
+} from '../../../core/runtime/index.ts';
+import type { DiskUse } from '../../../core/storage/files/index.ts';
+import type { Tracer } from '../../../core/trace/index.ts';
+import type { ClusterFormat, Notice } from '../../../core/wire/index.ts';
 import type { StoreResponse } from '../../actors/actor-service.ts';
 import type { Executor } from '../../actors/executor/executor.ts';
 import type { ActorTypes } from '../../actors/model/actor-types.ts';

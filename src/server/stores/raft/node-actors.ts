@@ -1,7 +1,7 @@
 import { filter, map, merge, type Observable } from 'rxjs';
-import type { JsonText } from '../../../../machines/util/json-text.ts';
+import type { JsonText } from '../../../../machines/util/index.ts';
 import type { CountGroup } from '../../../client/wire/actor-lists.ts';
-import { costOf, type Sliced } from '../../../core/util/sliced.ts';
+import { costOf, type Sliced } from '../../../core/util/index.ts';
 import {
   type ActorFilter,
   describeSummary,

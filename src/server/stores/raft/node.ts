@@ -1,10 +1,14 @@
 import { map, type Observable, Subject, takeUntil } from 'rxjs';
 import { ERROR } from '../../../../machines/error-codes.ts';
-import type { ClientRequest, ClientResponse, NodeMessage } from '../../../../machines/maelstrom/events.ts';
-import { lastIndex } from '../../../../machines/raft/log.ts';
-import { matchIndexes } from '../../../../machines/raft/members-reply.ts';
-import { isQuorum, isVoter } from '../../../../machines/raft/membership.ts';
-import { isRecovering } from '../../../../machines/raft/recovery.ts';
+import type { ClientRequest, ClientResponse, NodeMessage } from '../../../../machines/maelstrom/index.ts';
+import { isQuorum, isRecovering, isVoter, lastIndex, matchIndexes } from '../../../../machines/raft/index.ts';
+import type {
+  LeaderChange,
+  NodeCore,
+  NodeOptions,
+  NodeStreams,
+  OpenedDisk,
+} from '../../../core/replica/index.ts';
 import {
   type FrozenItems,
   Member,
@@ -12,18 +16,9 @@ import {
   type RestoreStatus,
   unlessCorrupt,
 } from '../../../core/replica/raft/index.ts';
-import type {
-  LeaderChange,
-  NodeCore,
-  NodeOptions,
-  NodeStreams,
-  OpenedDisk,
-} from '../../../core/replica/replica.ts';
-import { type ActorStep, emit, listen } from '../../../core/runtime/chart-actor.ts';
-import type { Ports } from '../../../core/runtime/ports.ts';
-import { advance, SLICE_BUDGET, type Sliced, type Slicer } from '../../../core/util/sliced.ts';
-import { TransientMap } from '../../../core/util/transient-map.ts';
-import type { Notice } from '../../../core/wire/notice.ts';
+import { type ActorStep, emit, listen, type Ports } from '../../../core/runtime/index.ts';
+import { advance, SLICE_BUDGET, type Sliced, type Slicer, TransientMap } from '../../../core/util/index.ts';
+import type { Notice } from '../../../core/wire/index.ts';
 import type { StoreResponse } from '../../actors/actor-service.ts';
 import type { ActorTypes } from '../../actors/model/actor-types.ts';
 import { type OwnerDependencies, STOP_TIMEOUT_MS } from '../../actors/owner/ports.ts';

@@ -1,5 +1,5 @@
-import { invariant } from '../../../../machines/util/assert.ts';
-import { monotonicMs, pause } from '../../../core/platform/clock.ts';
+import { invariant } from '../../../../machines/util/index.ts';
+import { monotonicMs, pause } from '../../../core/platform/index.ts';
 import type { StoreResponse } from '../../actors/actor-service.ts';
 import { operationFailed, unavailable } from '../../util/http-error.ts';
 import { limitDeletions } from './compaction.ts';

@@ -1,5 +1,5 @@
-import { isQuorum, reachedByQuorum } from '../../../../machines/raft/membership.ts';
-import type { DiskUse } from '../../../core/storage/files/disk-space.ts';
+import { isQuorum, reachedByQuorum } from '../../../../machines/raft/index.ts';
+import type { DiskUse } from '../../../core/storage/files/index.ts';
 import type { MemberDisk } from './growth-gate.ts';
 import { decodeDiskUse, type HealthMonitor, type Report } from './health.ts';
 import type { ServedReplica } from './state/served-state.ts';

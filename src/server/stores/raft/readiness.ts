@@ -1,4 +1,4 @@
-import { pause } from '../../../core/platform/clock.ts';
+import { pause } from '../../../core/platform/index.ts';
 import { describeReplay, READ_REFUSALS } from '../../../core/replica/raft/index.ts';
 import { describeStall } from './advice.ts';
 import { describeCatchUp } from './catch-up.ts';

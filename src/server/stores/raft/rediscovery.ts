@@ -1,4 +1,4 @@
-import { pause } from '../../../core/platform/clock.ts';
+import { pause } from '../../../core/platform/index.ts';
 import type { TcpTransport } from '../../transport/tcp.ts';
 import type { Invitation } from '../saved-invitation.ts';
 import type { ServedNode } from './served-node.ts';

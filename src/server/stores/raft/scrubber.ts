@@ -1,7 +1,6 @@
-import { isQuorum } from '../../../../machines/raft/membership.ts';
-import type { Membership } from '../../../../machines/raft/types.ts';
+import { isQuorum, type Membership } from '../../../../machines/raft/index.ts';
 import { type FrozenItems, hashState, unlessCorrupt } from '../../../core/replica/raft/index.ts';
-import type { Ports } from '../../../core/runtime/ports.ts';
+import type { Ports } from '../../../core/runtime/index.ts';
 import { HASHED_PREFIXES } from './state/served-state.ts';
 
 /** The hash of a node's state at the log index of a scrub entry. */

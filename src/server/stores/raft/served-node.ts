@@ -1,8 +1,8 @@
 import type { Observable } from 'rxjs';
-import type { Membership } from '../../../../machines/raft/types.ts';
+import type { Membership } from '../../../../machines/raft/index.ts';
 import type { FrozenItems, ReadObstacle, ReplayProgress } from '../../../core/replica/raft/index.ts';
-import type { Tracer } from '../../../core/trace/tracer.ts';
-import type { Notice } from '../../../core/wire/notice.ts';
+import type { Tracer } from '../../../core/trace/index.ts';
+import type { Notice } from '../../../core/wire/index.ts';
 import type { StoreResponse } from '../../actors/actor-service.ts';
 import type { Executor } from '../../actors/executor/executor.ts';
 import type { Measurement } from '../../actors/step/actor-monitor.ts';

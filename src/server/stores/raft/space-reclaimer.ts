@@ -1,9 +1,9 @@
 import type { Subject } from 'rxjs';
-import type { OpenedDisk } from '../../../core/replica/replica.ts';
-import { emit } from '../../../core/runtime/chart-actor.ts';
-import type { DiskUse } from '../../../core/storage/files/disk-space.ts';
-import { formatBytes } from '../../../core/util/format.ts';
-import type { Notice } from '../../../core/wire/notice.ts';
+import type { OpenedDisk } from '../../../core/replica/index.ts';
+import { emit } from '../../../core/runtime/index.ts';
+import type { DiskUse } from '../../../core/storage/files/index.ts';
+import { formatBytes } from '../../../core/util/index.ts';
+import type { Notice } from '../../../core/wire/index.ts';
 import type { DeletionCapacity } from './deletion-capacity.ts';
 import type { HealthMonitor } from './health.ts';
 import type { QuorumSpace } from './quorum-space.ts';

@@ -1,4 +1,4 @@
-import type { Notice } from '../../../core/wire/notice.ts';
+import type { Notice } from '../../../core/wire/index.ts';
 import type { NodeStatus } from './served-node.ts';
 
 type StepDownDependencies = {

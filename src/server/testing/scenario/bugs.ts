@@ -1,14 +1,17 @@
 import type { AnyStateMachine } from 'xstate';
 import { withoutConsole } from '../../../core/platform/virtual-globals.ts';
-import { messageOf } from '../../../core/util/format.ts';
+import { messageOf } from '../../../core/util/index.ts';
 import { isInternal } from '../../../core/xstate/events.ts';
-import { withFixedReadings } from '../../../tools/paths/clock.ts';
-import { MISSING_INPUT, watchFields } from '../../../tools/paths/missing.ts';
-import type { PartialModel } from '../../../tools/paths/model.ts';
-import { timerOf } from '../../../tools/paths/pending.ts';
-import { createMachineRunner } from '../../../tools/paths/runner.ts';
-import { Search } from '../../../tools/paths/search.ts';
-import { listStepsTo } from '../../../tools/paths/visit.ts';
+import {
+  createMachineRunner,
+  listStepsTo,
+  MISSING_INPUT,
+  type PartialModel,
+  Search,
+  timerOf,
+  watchFields,
+  withFixedReadings,
+} from '../../../tools/paths/index.ts';
 import { listMachines } from '../../actors/model/actor-types.ts';
 
 /** An error that no guess can have caused, and the number of client events that lead to it. */

@@ -1,10 +1,7 @@
-import { excerpt, type Json, sameJson } from '../../../../machines/util/json.ts';
-import { withoutTypes } from '../../../../machines/util/json-text.ts';
-import { fromJson } from '../../../../machines/util/parse-json.ts';
-import { counted } from '../../../core/util/format.ts';
-import type { HistoryEvent } from '../../../tools/histories/history.ts';
-import { operations, type RecordedOperation } from '../../../tools/histories/operations.ts';
-import type { Headline, HistoryVerdict } from '../../../tools/workloads/workload.ts';
+import { excerpt, fromJson, type Json, sameJson, withoutTypes } from '../../../../machines/util/index.ts';
+import { counted } from '../../../core/util/index.ts';
+import { type HistoryEvent, operations, type RecordedOperation } from '../../../tools/histories/index.ts';
+import type { Headline, HistoryVerdict } from '../../../tools/workloads/index.ts';
 import { parseView } from '../../actors/model/record.ts';
 import { MAX_VIEW_LENGTH } from '../../wire/idempotency.ts';
 import { Finding, Replay, type StepLogEntry } from './replay.ts';

@@ -1,7 +1,7 @@
 import { type AnyStateMachine, createMachine } from 'xstate';
-import { hash } from '../../../core/util/hash.ts';
+import { hash } from '../../../core/util/index.ts';
 import { afterType, isInternal } from '../../../core/xstate/events.ts';
-import { type ChartState, outlineOf, setupOf, statesOf } from '../../../core/xstate/outline.ts';
+import { type ChartState, outlineOf, setupOf, statesOf } from '../../../core/xstate/index.ts';
 import { describeSpawns, describeState } from '../../actors/model/declarations.ts';
 import type { Declaration } from '../../actors/model/record.ts';
 

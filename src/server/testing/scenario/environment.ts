@@ -5,8 +5,8 @@ import {
   type Source,
   withRefusals,
 } from '../../../core/platform/virtual-globals.ts';
-import { hash } from '../../../core/util/hash.ts';
-import { lacksMessages } from '../../../tools/faults/deploy.ts';
+import { hash } from '../../../core/util/index.ts';
+import { lacksMessages } from '../../../tools/faults/index.ts';
 import type { Environment, InvocationResult, MachineCode } from '../../actors/model/environment.ts';
 import { type ChildRecord, splitName } from '../../actors/model/record.ts';
 import { editMachine, originalChild } from './edits.ts';

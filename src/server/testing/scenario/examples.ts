@@ -1,15 +1,19 @@
 import { type AnyEventObject, type AnyMachineSnapshot, type AnyStateMachine, pathToStateValue } from 'xstate';
 import { withoutConsole } from '../../../core/platform/virtual-globals.ts';
-import { asObject, isPrimitive } from '../../../core/util/containers.ts';
+import { asObject, isPrimitive } from '../../../core/util/index.ts';
 import { decodeEvent, endedChildOf, isInternal } from '../../../core/xstate/events.ts';
+import { activeStates, setupOf, statesOf } from '../../../core/xstate/index.ts';
 import { BUILT_IN_FIELDS } from '../../../core/xstate/layout.ts';
-import { activeStates, setupOf, statesOf } from '../../../core/xstate/outline.ts';
-import { listChildren } from '../../../tools/paths/children.ts';
-import { eventsIn } from '../../../tools/paths/events.ts';
-import { FieldValues } from '../../../tools/paths/field-values.ts';
-import { listUnimplemented, type NamedTransition } from '../../../tools/paths/names.ts';
-import { pendingOf, withPending } from '../../../tools/paths/pending.ts';
-import { createRecorder } from '../../../tools/paths/recorder.ts';
+import {
+  createRecorder,
+  eventsIn,
+  FieldValues,
+  listChildren,
+  listUnimplemented,
+  type NamedTransition,
+  pendingOf,
+  withPending,
+} from '../../../tools/paths/index.ts';
 import { Placeholder } from './placeholder.ts';
 
 /** Examples of the data that a machine reads. */

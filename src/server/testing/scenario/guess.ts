@@ -1,7 +1,7 @@
 import type { AnyEventObject } from 'xstate';
 import type { JsonEvent } from '../../../../machines/operations.ts';
-import { fromJson } from '../../../../machines/util/parse-json.ts';
-import type { Exported } from '../../../core/runtime/introspection/machines.ts';
+import { fromJson } from '../../../../machines/util/index.ts';
+import type { Exported } from '../../../core/runtime/index.ts';
 import { isInternal } from '../../../core/xstate/events.ts';
 import { endOfInvocation } from '../../actors/executor/attempts.ts';
 import { listEventTypes, listMachines } from '../../actors/model/actor-types.ts';

@@ -1,6 +1,6 @@
-import { loadUnderTest } from '../../../core/maelstrom/protocol/load.ts';
-import type { Exports } from '../../../core/platform/load-module.ts';
-import { inWords, UsageError } from '../../../core/util/usage.ts';
+import { loadUnderTest } from '../../../core/maelstrom/index.ts';
+import type { Exports } from '../../../core/platform/index.ts';
+import { inWords, UsageError } from '../../../core/util/index.ts';
 import { requireMachines } from '../../executor/load-machines.ts';
 import { guessScenario } from './guess.ts';
 import { Scenario, type ScenarioOptions } from './scenario.ts';

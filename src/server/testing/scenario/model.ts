@@ -1,10 +1,9 @@
 import type { AnyEventObject } from 'xstate';
-import type { Json } from '../../../../machines/util/json.ts';
-import { fromJson } from '../../../../machines/util/parse-json.ts';
+import { fromJson, type Json } from '../../../../machines/util/index.ts';
 import { withReadings } from '../../../core/platform/virtual-globals.ts';
 import { childEventType } from '../../../core/xstate/events.ts';
-import type { Model, Sent } from '../../../tools/model-check/model.ts';
-import { Timers } from '../../../tools/paths/timers.ts';
+import type { Model, Sent } from '../../../tools/model-check/index.ts';
+import { Timers } from '../../../tools/paths/index.ts';
 import { hasSameHash } from '../../../tools/search/digest.ts';
 import { endOfInvocation } from '../../actors/executor/attempts.ts';
 import { listInvocations, parseDetails } from '../../actors/model/record.ts';

@@ -1,4 +1,4 @@
-import { asObject } from '../../../core/util/containers.ts';
+import { asObject } from '../../../core/util/index.ts';
 
 /** Stands for data of an unknown type, and infers that type from what a machine does with it. */
 

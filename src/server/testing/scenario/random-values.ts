@@ -1,6 +1,5 @@
 import { min } from 'd3-array';
-import { canonical, type Json } from '../../../../machines/util/json.ts';
-import { fromJson } from '../../../../machines/util/parse-json.ts';
+import { canonical, fromJson, type Json } from '../../../../machines/util/index.ts';
 import { parseView } from '../../actors/model/record.ts';
 import { plainText } from '../../actors/model/values.ts';
 import type { ActorRow } from '../../wire/actor-changes.ts';

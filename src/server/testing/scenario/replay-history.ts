@@ -1,9 +1,9 @@
 import type { AnyEventObject } from 'xstate';
-import { canonical, type Json } from '../../../../machines/util/json.ts';
+import { canonical, type Json } from '../../../../machines/util/index.ts';
 import { revive } from '../../../client/wire/rich-json.ts';
 import { createSeededReadings, type Readings, withReadings } from '../../../core/platform/virtual-globals.ts';
-import { machinesIn } from '../../../core/runtime/introspection/machines.ts';
-import { hash } from '../../../core/util/hash.ts';
+import { machinesIn } from '../../../core/runtime/index.ts';
+import { hash } from '../../../core/util/index.ts';
 import { decodeEvent, endedChildOf, INIT } from '../../../core/xstate/events.ts';
 import { endOfInvocation } from '../../actors/executor/attempts.ts';
 import { ActorTypes } from '../../actors/model/actor-types.ts';

@@ -1,10 +1,8 @@
 import type { JsonEvent } from '../../../../machines/operations.ts';
-import { excerpt } from '../../../../machines/util/json.ts';
-import { fromJson } from '../../../../machines/util/parse-json.ts';
+import { excerpt, fromJson } from '../../../../machines/util/index.ts';
 import { createSeededReadings, withReadings } from '../../../core/platform/virtual-globals.ts';
-import { eventText } from '../../../core/runtime/introspection/labels.ts';
-import { stateText } from '../../../core/runtime/plain-data.ts';
-import { isUsageError } from '../../../core/util/usage.ts';
+import { eventText, stateText } from '../../../core/runtime/index.ts';
+import { isUsageError } from '../../../core/util/index.ts';
 import { childEventType, isAfter, REJECTED, RESOLVED } from '../../../core/xstate/events.ts';
 import { knowsEvent } from '../../actors/model/actor-types.ts';
 import {

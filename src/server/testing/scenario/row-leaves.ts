@@ -1,7 +1,5 @@
-import type { Json } from '../../../../machines/util/json.ts';
-import type { JsonText } from '../../../../machines/util/json-text.ts';
-import { fromJson } from '../../../../machines/util/parse-json.ts';
-import { isFields } from '../../../core/wire/values.ts';
+import { fromJson, type Json, type JsonText } from '../../../../machines/util/index.ts';
+import { isFields } from '../../../core/wire/index.ts';
 import { readData, sharesData } from '../../actors/model/child-data.ts';
 import { ChildIndex, encodeDetails } from '../../actors/model/details.ts';
 import { parseDetails } from '../../actors/model/record.ts';

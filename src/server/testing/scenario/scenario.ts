@@ -1,12 +1,11 @@
 import type { AnyEventObject, AnyStateMachine, EmittedFrom, EventFromLogic, SnapshotFrom } from 'xstate';
-import type { Claim } from '../../../core/maelstrom/protocol/properties.ts';
-import { type Exported, isNamed } from '../../../core/runtime/introspection/machines.ts';
-import { asObject } from '../../../core/util/containers.ts';
-import { inWords, refuseUnknown, UsageError } from '../../../core/util/usage.ts';
+import type { Claim } from '../../../core/maelstrom/index.ts';
+import { type Exported, isNamed } from '../../../core/runtime/index.ts';
+import { asObject, inWords, refuseUnknown, UsageError } from '../../../core/util/index.ts';
 import { INIT, isInlineSrc, isInternal } from '../../../core/xstate/events.ts';
-import { outlineOf, setupOf } from '../../../core/xstate/outline.ts';
-import { LAST_BUILD } from '../../../tools/faults/deploy.ts';
-import { createFailure, findExamples } from '../../../tools/paths/events.ts';
+import { outlineOf, setupOf } from '../../../core/xstate/index.ts';
+import { LAST_BUILD } from '../../../tools/faults/index.ts';
+import { createFailure, findExamples } from '../../../tools/paths/index.ts';
 import { ActorTypes, listMachines } from '../../actors/model/actor-types.ts';
 import type { Environment, InvocationResult } from '../../actors/model/environment.ts';
 import { type ChildRecord, nameOf } from '../../actors/model/record.ts';

@@ -1,4 +1,4 @@
-import { LONGEST_WAIT_MS, START_DATE_MS } from '../../../tools/paths/clock.ts';
+import { LONGEST_WAIT_MS, START_DATE_MS } from '../../../tools/paths/index.ts';
 
 /**
  * Compares the results of steps apart from their timestamps and random ids. Actors are stored as text, in which such a

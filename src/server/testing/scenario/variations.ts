@@ -1,7 +1,13 @@
 import { type Readings, type Source, watchingFloor } from '../../../core/platform/virtual-globals.ts';
-import { type Choice, Choices, countItems, RANDOM } from '../../../tools/model-check/protocol/choices.ts';
-import { type Choose, READINGS } from '../../../tools/model-check/protocol/processes.ts';
-import { chooseTime, FAR_MS, formatTime, START_DATE_MS, tryTimes } from '../../../tools/paths/clock.ts';
+import {
+  type Choice,
+  Choices,
+  type Choose,
+  countItems,
+  RANDOM,
+  READINGS,
+} from '../../../tools/model-check/index.ts';
+import { chooseTime, FAR_MS, formatTime, START_DATE_MS, tryTimes } from '../../../tools/paths/index.ts';
 import { withVariedReadings } from './environment.ts';
 import { listChangingWords, listDeadlines, listWords, maskWords, withoutDigits } from './timestamps.ts';
 

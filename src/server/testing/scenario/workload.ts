@@ -1,17 +1,18 @@
 import { ERROR } from '../../../../machines/error-codes.ts';
-import type { Json } from '../../../../machines/util/json.ts';
-import { fromJson } from '../../../../machines/util/parse-json.ts';
-import { errorOutcome } from '../../../tools/workloads/maelstrom.ts';
-import { anything, index, type ReplyShapes } from '../../../tools/workloads/replies.ts';
+import { fromJson, type Json } from '../../../../machines/util/index.ts';
 import {
+  anything,
   type Call,
   type CallOutcome,
   type Clients,
   type ClientsOptions,
   draw,
+  errorOutcome,
+  index,
   type Reply,
+  type ReplyShapes,
   type Workload,
-} from '../../../tools/workloads/workload.ts';
+} from '../../../tools/workloads/index.ts';
 import { listEventTypes } from '../../actors/model/actor-types.ts';
 import { splitName } from '../../actors/model/record.ts';
 import { plainText } from '../../actors/model/values.ts';

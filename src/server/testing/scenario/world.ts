@@ -1,9 +1,8 @@
 import type { AnyEventObject, AnyMachineSnapshot } from 'xstate';
-import { fromJson } from '../../../../machines/util/parse-json.ts';
-import { inWords, UsageError } from '../../../core/util/usage.ts';
-import { snapshotOf } from '../../../core/xstate/actors.ts';
-import { type ChartState, statesOf } from '../../../core/xstate/outline.ts';
-import { SIMULATED_FAILURE } from '../../../tools/paths/events.ts';
+import { fromJson } from '../../../../machines/util/index.ts';
+import { inWords, UsageError } from '../../../core/util/index.ts';
+import { type ChartState, snapshotOf, statesOf } from '../../../core/xstate/index.ts';
+import { SIMULATED_FAILURE } from '../../../tools/paths/index.ts';
 import type { ActorType } from '../../actors/model/actor-types.ts';
 import { parseDetails, parseValue, restingStateOf, splitName } from '../../actors/model/record.ts';
 import { resolveStates } from '../../actors/model/xstate.ts';

@@ -1,16 +1,17 @@
-import { invariant } from '../../../../machines/util/assert.ts';
-import { type Json, sameJson } from '../../../../machines/util/json.ts';
-import type { NodeOptions } from '../../../core/replica/replica.ts';
-import type { Timers } from '../../../core/runtime/ports.ts';
-import type { TraceSink } from '../../../core/trace/format.ts';
-import { counted } from '../../../core/util/format.ts';
-import { runToEnd } from '../../../core/util/sliced.ts';
-import type { EndedCall } from '../../../tools/simulator/clients.ts';
-import type { SimulatedHost } from '../../../tools/simulator/host.ts';
-import type { SimulationOptions } from '../../../tools/simulator/options.ts';
-import { type Phase, until } from '../../../tools/simulator/run.ts';
-import { LogRun } from '../../../tools/simulator/stores/log-run.ts';
-import type { Figure } from '../../../tools/workloads/workload.ts';
+import { invariant, type Json, sameJson } from '../../../../machines/util/index.ts';
+import type { NodeOptions } from '../../../core/replica/index.ts';
+import type { Timers } from '../../../core/runtime/index.ts';
+import type { TraceSink } from '../../../core/trace/index.ts';
+import { counted, runToEnd } from '../../../core/util/index.ts';
+import {
+  type EndedCall,
+  LogRun,
+  type Phase,
+  type SimulatedHost,
+  type SimulationOptions,
+  until,
+} from '../../../tools/simulator/index.ts';
+import type { Figure } from '../../../tools/workloads/index.ts';
 import { listInvocations } from '../../actors/model/record.ts';
 import { ClusterNode } from '../../stores/raft/node.ts';
 import type { RaftActors } from '../../stores/raft/raft-actors.ts';

@@ -1,6 +1,6 @@
-import type { ExecutorEnding } from '../../../../machines/server/executor.machine.ts';
-import type { Ports } from '../../../core/runtime/ports.ts';
-import type { FaultyExecutor } from '../../../tools/faults/fault.ts';
+import type { ExecutorEnding } from '../../../../machines/server/index.ts';
+import type { Ports } from '../../../core/runtime/index.ts';
+import type { FaultyExecutor } from '../../../tools/faults/index.ts';
 import { Executor, type ExecutorLink, FINISHED, type LinkListener } from '../../actors/executor/executor.ts';
 import { NO_SANDBOX } from '../../actors/executor/ports.ts';
 import { Runner } from '../../actors/executor/runner.ts';

@@ -1,10 +1,7 @@
-import type { Json } from '../../../../machines/util/json.ts';
-import { withoutTypes } from '../../../../machines/util/json-text.ts';
-import { fromJson } from '../../../../machines/util/parse-json.ts';
+import { fromJson, type Json, withoutTypes } from '../../../../machines/util/index.ts';
 import type { ReplicatedState } from '../../../core/replica/raft/index.ts';
-import type { Prng } from '../../../core/util/prng.ts';
-import type { SimulatedHost } from '../../../tools/simulator/host.ts';
-import { type Schedule, simulatedTimers } from '../../../tools/simulator/schedule.ts';
+import type { Prng } from '../../../core/util/index.ts';
+import { type Schedule, type SimulatedHost, simulatedTimers } from '../../../tools/simulator/index.ts';
 import { asEvents, ChangeStreams, type EventSink } from '../../http/change-streams.ts';
 import { ClusterNode } from '../../stores/raft/node.ts';
 import type { Watched } from '../scenario/checker.ts';

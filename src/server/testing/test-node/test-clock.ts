@@ -1,7 +1,6 @@
 import { type AsyncHook, AsyncLocalStorage, createHook, executionAsyncResource } from 'node:async_hooks';
-import { readRealMs } from '../../../core/platform/real-time.ts';
-import { enter } from '../../../core/platform/world/current.ts';
-import { openWorld } from '../../../tools/model-test/async-world.ts';
+import { enter, readRealMs } from '../../../core/platform/index.ts';
+import { openWorld } from '../../../tools/model-test/index.ts';
 
 /** What a test node needs from the process: clocks for its machines. */
 

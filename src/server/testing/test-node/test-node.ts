@@ -1,10 +1,10 @@
 import * as v from 'valibot';
-import { fromJson } from '../../../../machines/util/parse-json.ts';
+import { fromJson } from '../../../../machines/util/index.ts';
 import { createChecker, fields, rule } from '../../../client/argument-checks.ts';
 import { NAME } from '../../../client/signatures.ts';
 import { DetailedSnapshot, type SentExplanation, type SentSnapshot } from '../../../client/snapshots.ts';
 import type { MachineOf, Machines } from '../../../client/wire/machine-types.ts';
-import { createLogger } from '../../../core/platform/log.ts';
+import { createLogger } from '../../../core/platform/index.ts';
 import {
   bindCalls,
   buildActorTypes,

@@ -1,10 +1,8 @@
 import { AsyncLocalStorage } from 'node:async_hooks';
-import type { Logger } from '../../../core/platform/log.ts';
-import { sleepReally } from '../../../core/platform/real-time.ts';
-import type { OpenedDisk } from '../../../core/replica/replica.ts';
-import { Prng } from '../../../core/util/prng.ts';
-import { runToEnd } from '../../../core/util/sliced.ts';
-import { PLAIN, SimulatedDrive } from '../../../tools/simulator/drive.ts';
+import { type Logger, sleepReally } from '../../../core/platform/index.ts';
+import type { OpenedDisk } from '../../../core/replica/index.ts';
+import { Prng, runToEnd } from '../../../core/util/index.ts';
+import { PLAIN, SimulatedDrive } from '../../../tools/simulator/index.ts';
 import { Executor, type Launch } from '../../actors/executor/executor.ts';
 import { launchInProcess } from '../../actors/executor/in-process.ts';
 import { NO_SANDBOX } from '../../actors/executor/ports.ts';

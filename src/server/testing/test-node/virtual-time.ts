@@ -1,6 +1,6 @@
-import { awaitRealTurn } from '../../../core/platform/real-time.ts';
-import type { Timers } from '../../../core/runtime/ports.ts';
-import { Schedule, simulatedTimers } from '../../../tools/simulator/schedule.ts';
+import { awaitRealTurn } from '../../../core/platform/index.ts';
+import type { Timers } from '../../../core/runtime/index.ts';
+import { Schedule, simulatedTimers } from '../../../tools/simulator/index.ts';
 
 /** The timers that a machine asks for: back-offs (`invocations.ts`), rates (`rates.ts`) and timeouts (`executor/attempts.ts`). */
 const MACHINE_TIMERS = /^(?:delay|rate|timeout) /;

@@ -1,5 +1,5 @@
 import type { StateItems } from '../../../../core/replica/raft/index.ts';
-import { StorageError } from '../../../../core/storage/storage-error.ts';
+import { StorageError } from '../../../../core/storage/index.ts';
 import type { Stamps } from '../../../wire/operations.ts';
 
 const TOTAL_ITEM = 'deleted-bytes';

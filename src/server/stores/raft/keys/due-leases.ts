@@ -1,4 +1,4 @@
-import { DueQueue } from '../../../../core/util/due-queue.ts';
+import { DueQueue } from '../../../../core/util/index.ts';
 import { type IndexedLease, isIndexedAfter, type LeaseTable, walkDueTimes } from './lease-table.ts';
 
 /** The most leases that one search reads from the index. */

@@ -5,8 +5,8 @@ import {
   isSingleKey,
   type KeyRange,
   type KeyValue,
-} from '../../../../../machines/register/values.ts';
-import { bisect } from '../../../../../machines/util/bisect.ts';
+} from '../../../../../machines/register/index.ts';
+import { bisect } from '../../../../../machines/util/index.ts';
 import { type ItemReader, type StateItems, walkItems } from '../../../../core/replica/raft/index.ts';
 import {
   BOUNDS_ITEM,
@@ -16,8 +16,8 @@ import {
   type ValueId,
   valueSizeOf,
 } from '../../../../core/replica/raft/registers/index.ts';
-import { runToEnd, type Sliced } from '../../../../core/util/sliced.ts';
-import { type KeyItem, valueIdOf } from '../../../../core/wire/key-item.ts';
+import { runToEnd, type Sliced } from '../../../../core/util/index.ts';
+import { type KeyItem, valueIdOf } from '../../../../core/wire/index.ts';
 
 /** The size of a served cluster's history. It decides the outcomes of entries, so all nodes must agree on it. */
 export const HISTORY_BYTES = 32 * 1024 * 1024;

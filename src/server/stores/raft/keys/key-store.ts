@@ -1,8 +1,8 @@
 import type { Subject } from 'rxjs';
 import type { ReadOperation, RegisterOperation } from '../../../../../machines/operations.ts';
-import type { Bytes, KeyRange, KeyState, KeyValue } from '../../../../../machines/register/values.ts';
-import { LEASE_NOT_FOUND } from '../../../../../machines/server/lease.machine.ts';
-import { invariant } from '../../../../../machines/util/assert.ts';
+import type { Bytes, KeyRange, KeyState, KeyValue } from '../../../../../machines/register/index.ts';
+import { LEASE_NOT_FOUND } from '../../../../../machines/server/index.ts';
+import { invariant } from '../../../../../machines/util/index.ts';
 import type { ItemReader, StateItems } from '../../../../core/replica/raft/index.ts';
 import {
   KeyRegisters,
@@ -12,10 +12,9 @@ import {
   nameOfKey,
   stringKeyOf,
 } from '../../../../core/replica/raft/registers/index.ts';
-import type { ActorStep } from '../../../../core/runtime/chart-actor.ts';
-import { costOf, runToEnd, type Sliced, Slicer } from '../../../../core/util/sliced.ts';
-import { bytesToText } from '../../../../core/wire/key-bytes.ts';
-import { encodeKey, type KeyItem, leaseOf } from '../../../../core/wire/key-item.ts';
+import type { ActorStep } from '../../../../core/runtime/index.ts';
+import { costOf, runToEnd, type Sliced, Slicer } from '../../../../core/util/index.ts';
+import { bytesToText, encodeKey, type KeyItem, leaseOf } from '../../../../core/wire/index.ts';
 import type {
   CompactOperation,
   KeepAliveOperation,

@@ -3,8 +3,8 @@ import {
   isSingleKey,
   type KeyRange,
   type KeyValue,
-} from '../../../../../machines/register/values.ts';
-import type { Json } from '../../../../../machines/util/json.ts';
+} from '../../../../../machines/register/index.ts';
+import type { Json } from '../../../../../machines/util/index.ts';
 import type { ItemReader } from '../../../../core/replica/raft/index.ts';
 import {
   type KeyEntry,
@@ -13,9 +13,8 @@ import {
   type PageView,
   peekValue,
 } from '../../../../core/replica/raft/registers/index.ts';
-import type { Sliced } from '../../../../core/util/sliced.ts';
-import { merged } from '../../../../core/util/sorted-map.ts';
-import { decodeKey, type KeyItem, valueIdOf } from '../../../../core/wire/key-item.ts';
+import { merged, type Sliced } from '../../../../core/util/index.ts';
+import { decodeKey, type KeyItem, valueIdOf } from '../../../../core/wire/index.ts';
 import type { KeyHistory } from './history.ts';
 
 /** Thrown by a read of a past revision that the history does not have, or has dropped during the read. */

@@ -1,5 +1,5 @@
-import { ABSENT, type Bytes, rangeOfPrefix } from '../../../../../machines/register/values.ts';
-import { invariant } from '../../../../../machines/util/assert.ts';
+import { ABSENT, type Bytes, rangeOfPrefix } from '../../../../../machines/register/index.ts';
+import { invariant } from '../../../../../machines/util/index.ts';
 import type { ItemReader, StateItems } from '../../../../core/replica/raft/index.ts';
 import {
   KeyPages,
@@ -7,9 +7,17 @@ import {
   type PageItem,
   type PageView,
 } from '../../../../core/replica/raft/registers/index.ts';
-import type { Sliced } from '../../../../core/util/sliced.ts';
-import { decodeKey, encodeKey, type KeyItem, leaseOf } from '../../../../core/wire/key-item.ts';
-import { decodeInt64, encodeInt64, INT64_BYTES, PageReader } from '../../../../core/wire/key-page.ts';
+import type { Sliced } from '../../../../core/util/index.ts';
+import {
+  decodeInt64,
+  decodeKey,
+  encodeInt64,
+  encodeKey,
+  INT64_BYTES,
+  type KeyItem,
+  leaseOf,
+  PageReader,
+} from '../../../../core/wire/index.ts';
 
 /** `dueMs` and `term` are those of the latest grant or renewal in the log. */
 export type StoredLease = {

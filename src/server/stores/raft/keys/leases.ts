@@ -1,17 +1,11 @@
 import type { Subject } from 'rxjs';
 import type { SnapshotFrom } from 'xstate';
-import type { Bytes } from '../../../../../machines/register/values.ts';
-import {
-  type LeaseEffect,
-  type LeaseEvent,
-  leaseMachine,
-} from '../../../../../machines/server/lease.machine.ts';
+import type { Bytes } from '../../../../../machines/register/index.ts';
+import { type LeaseEffect, type LeaseEvent, leaseMachine } from '../../../../../machines/server/index.ts';
 import type { StateItems } from '../../../../core/replica/raft/index.ts';
 import type { PageView } from '../../../../core/replica/raft/registers/index.ts';
-import { type ActorStep, emit } from '../../../../core/runtime/chart-actor.ts';
-import { createStepper } from '../../../../core/runtime/step.ts';
-import { DueQueue } from '../../../../core/util/due-queue.ts';
-import { costOf, type Sliced } from '../../../../core/util/sliced.ts';
+import { type ActorStep, createStepper, emit } from '../../../../core/runtime/index.ts';
+import { costOf, DueQueue, type Sliced } from '../../../../core/util/index.ts';
 import type { LeaseOperation, RenewLeasesOperation, Stamps } from '../../../wire/operations.ts';
 import { DueLeases } from './due-leases.ts';
 import { LeaseClock } from './lease-clock.ts';

@@ -1,5 +1,5 @@
-import type { Bytes, KeyRange } from '../../../../../machines/register/values.ts';
-import { fmix32 } from '../../../../core/util/hash.ts';
+import type { Bytes, KeyRange } from '../../../../../machines/register/index.ts';
+import { fmix32 } from '../../../../core/util/index.ts';
 
 type TreeNode<T> = {
   readonly item: T;

@@ -10,10 +10,9 @@ import {
   overwrite,
   rangeOfKey,
   viewOf,
-} from '../../../../../machines/register/values.ts';
-import { LEASE_NOT_FOUND } from '../../../../../machines/server/lease.machine.ts';
-import { canonical } from '../../../../../machines/util/json.ts';
-import { fromJson } from '../../../../../machines/util/parse-json.ts';
+} from '../../../../../machines/register/index.ts';
+import { LEASE_NOT_FOUND } from '../../../../../machines/server/index.ts';
+import { canonical, fromJson } from '../../../../../machines/util/index.ts';
 import { estimateSize } from '../../../../core/replica/raft/index.ts';
 import {
   decodeMetadata,
@@ -21,10 +20,7 @@ import {
   type KeyWrite,
   valueSizeOf,
 } from '../../../../core/replica/raft/registers/index.ts';
-import { isObject } from '../../../../core/util/containers.ts';
-import { counted } from '../../../../core/util/format.ts';
-import { costOf, type Sliced } from '../../../../core/util/sliced.ts';
-import { merged, sortedMap } from '../../../../core/util/sorted-map.ts';
+import { costOf, counted, isObject, merged, type Sliced, sortedMap } from '../../../../core/util/index.ts';
 import {
   decodeKey,
   encodeKey,
@@ -32,7 +28,7 @@ import {
   type KeyItem,
   leaseOf,
   valueIdOf,
-} from '../../../../core/wire/key-item.ts';
+} from '../../../../core/wire/index.ts';
 import { contentToBytes, toPrintable } from '../../../wire/content.ts';
 import type { Outcome } from '../../../wire/operations.ts';
 import {

@@ -1,14 +1,8 @@
-import {
-  type Bytes,
-  isInRange,
-  isSingleKey,
-  type KeyRange,
-} from '../../../../../machines/register/values.ts';
-import { invariant } from '../../../../../machines/util/assert.ts';
-import { bisect } from '../../../../../machines/util/bisect.ts';
+import { type Bytes, isInRange, isSingleKey, type KeyRange } from '../../../../../machines/register/index.ts';
+import { bisect, invariant } from '../../../../../machines/util/index.ts';
 import { estimateSize } from '../../../../core/replica/raft/index.ts';
-import { isStorageError } from '../../../../core/storage/storage-error.ts';
-import { costOf, SLICE_BUDGET, type Sliced, Slicer } from '../../../../core/util/sliced.ts';
+import { isStorageError } from '../../../../core/storage/index.ts';
+import { costOf, SLICE_BUDGET, type Sliced, Slicer } from '../../../../core/util/index.ts';
 import type { KeyChange, KeyHistory } from './history.ts';
 import { RangeIndex } from './range-index.ts';
 

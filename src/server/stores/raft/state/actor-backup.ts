@@ -1,4 +1,4 @@
-import type { Json } from '../../../../../machines/util/json.ts';
+import type { Json } from '../../../../../machines/util/index.ts';
 import type { FrozenItems } from '../../../../core/replica/raft/index.ts';
 import { fromSortable, toSortable } from '../../../util/sortable.ts';
 import { encodeRow, encodeStep } from '../../../wire/actor-encoding.ts';

@@ -1,6 +1,6 @@
-import type { JsonText } from '../../../../../machines/util/json-text.ts';
+import type { JsonText } from '../../../../../machines/util/index.ts';
 import type { FrozenItems, ItemReader } from '../../../../core/replica/raft/index.ts';
-import { hash } from '../../../../core/util/hash.ts';
+import { hash } from '../../../../core/util/index.ts';
 import { toSortable } from '../../../util/sortable.ts';
 import type { ActorSummary, TextDelta } from '../../../wire/actor-changes.ts';
 import { decodeRow, type EncodedRow, encodeRow } from '../../../wire/actor-encoding.ts';

@@ -1,7 +1,6 @@
 import { type ItemReader, walkItems } from '../../../../core/replica/raft/index.ts';
-import type { ScannedItem } from '../../../../core/runtime/ports.ts';
-import type { Sliced } from '../../../../core/util/sliced.ts';
-import { sortedMap } from '../../../../core/util/sorted-map.ts';
+import type { ScannedItem } from '../../../../core/runtime/index.ts';
+import { type Sliced, sortedMap } from '../../../../core/util/index.ts';
 import { fromSortable, toSortable } from '../../../util/sortable.ts';
 import type { ActorSummary } from '../../../wire/actor-changes.ts';
 import { type FieldCondition, listFieldPrefixes } from '../../../wire/index-entries.ts';

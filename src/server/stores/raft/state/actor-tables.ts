@@ -1,6 +1,6 @@
-import { bisect } from '../../../../../machines/util/bisect.ts';
+import { bisect } from '../../../../../machines/util/index.ts';
 import { type StateItems, walkItems } from '../../../../core/replica/raft/index.ts';
-import { SLICE_BUDGET, type Sliced } from '../../../../core/util/sliced.ts';
+import { SLICE_BUDGET, type Sliced } from '../../../../core/util/index.ts';
 import { fromSortable, toSortable } from '../../../util/sortable.ts';
 import type { ActorChange, ActorRow, ActorSummary } from '../../../wire/actor-changes.ts';
 import { decodeRow } from '../../../wire/actor-encoding.ts';

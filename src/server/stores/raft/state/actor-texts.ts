@@ -1,7 +1,7 @@
-import { type JsonText, OMITTED } from '../../../../../machines/util/json-text.ts';
+import { type JsonText, OMITTED } from '../../../../../machines/util/index.ts';
 import type { StateItems } from '../../../../core/replica/raft/index.ts';
-import { createCorruptionError } from '../../../../core/storage/storage-error.ts';
-import type { Sliced } from '../../../../core/util/sliced.ts';
+import { createCorruptionError } from '../../../../core/storage/index.ts';
+import type { Sliced } from '../../../../core/util/index.ts';
 import type { ActorChange, ActorRow, TextDelta } from '../../../wire/actor-changes.ts';
 import { applyDelta, composeDeltas, measureDelta, SHORT_TEXT } from '../../../wire/delta.ts';
 

@@ -1,5 +1,5 @@
 import { ERROR } from '../../../../../machines/error-codes.ts';
-import type { StateItem } from '../../../../../machines/raft/types.ts';
+import type { StateItem } from '../../../../../machines/raft/index.ts';
 import {
   type FrozenItems,
   hasItem,
@@ -19,9 +19,8 @@ import {
   type PageItem,
   STRING_KEY_PREFIX,
 } from '../../../../core/replica/raft/registers/index.ts';
-import type { Sliced } from '../../../../core/util/sliced.ts';
-import { encodeKey, type KeyItem } from '../../../../core/wire/key-item.ts';
-import { PageReader } from '../../../../core/wire/key-page.ts';
+import type { Sliced } from '../../../../core/util/index.ts';
+import { encodeKey, type KeyItem, PageReader } from '../../../../core/wire/index.ts';
 import type { BackupRecord } from '../../../wire/backup.ts';
 import { fromPrintable, toPrintable } from '../../../wire/content.ts';
 import type { Outcome, RestoreOperation } from '../../../wire/operations.ts';

@@ -1,6 +1,6 @@
-import type { Json } from '../../../../../machines/util/json.ts';
+import type { Json } from '../../../../../machines/util/index.ts';
 import { estimateSize, type StateItems, walkItems } from '../../../../core/replica/raft/index.ts';
-import { costOf, type Sliced } from '../../../../core/util/sliced.ts';
+import { costOf, type Sliced } from '../../../../core/util/index.ts';
 import { encodeResult } from '../../../wire/idempotency.ts';
 import type { RetainKeysOperation, TrimKeysOperation } from '../../../wire/operations.ts';
 import { type ClientItem, REQUESTS_PREFIX, readMinute, readResult, removeClient } from './idempotency.ts';

@@ -1,5 +1,5 @@
 import { ERROR } from '../../../../../machines/error-codes.ts';
-import type { Json } from '../../../../../machines/util/json.ts';
+import type { Json } from '../../../../../machines/util/index.ts';
 import { MAX_RESULTS } from '../../../../client/wire/idempotency.ts';
 import {
   type FrozenItems,
@@ -7,9 +7,7 @@ import {
   type StateItems,
   walkItems,
 } from '../../../../core/replica/raft/index.ts';
-import { hash } from '../../../../core/util/hash.ts';
-import type { Sliced } from '../../../../core/util/sliced.ts';
-import { TransientMap } from '../../../../core/util/transient-map.ts';
+import { hash, type Sliced, TransientMap } from '../../../../core/util/index.ts';
 import type { BackupRecord } from '../../../wire/backup.ts';
 import {
   buildReusedKeyError,

@@ -1,4 +1,4 @@
-import type { Json } from '../../../../../machines/util/json.ts';
+import type { Json } from '../../../../../machines/util/index.ts';
 import {
   hasItem,
   type ItemReader,
@@ -6,7 +6,7 @@ import {
   takeExisting,
   walkItems,
 } from '../../../../core/replica/raft/index.ts';
-import type { Sliced } from '../../../../core/util/sliced.ts';
+import type { Sliced } from '../../../../core/util/index.ts';
 import { toSortable } from '../../../util/sortable.ts';
 import {
   type ActorChange,

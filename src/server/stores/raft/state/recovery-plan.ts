@@ -1,7 +1,7 @@
-import type { Entry } from '../../../../../machines/raft/events.ts';
+import type { Entry } from '../../../../../machines/raft/index.ts';
 import type { RecoveryOperation } from '../../../../core/replica/raft/index.ts';
 import { nameOfKey, STRING_KEY_PREFIX } from '../../../../core/replica/raft/registers/index.ts';
-import { registerOperations } from '../../../../core/wire/register-operations.ts';
+import { registerOperations } from '../../../../core/wire/index.ts';
 import type { CommitOperation } from '../../../wire/actor-encoding.ts';
 import type { LoggedOperation } from '../../../wire/operations.ts';
 import { listSteps } from '../../../wire/transactions.ts';

@@ -1,9 +1,8 @@
 import type { Subject } from 'rxjs';
 import { ERROR } from '../../../../../machines/error-codes.ts';
-import type { QueuedRead } from '../../../../../machines/raft/events.ts';
-import type { OperationKind, Result } from '../../../../../machines/requests/events.ts';
-import { invariant } from '../../../../../machines/util/assert.ts';
-import { type Json, lengthOf } from '../../../../../machines/util/json.ts';
+import type { QueuedRead } from '../../../../../machines/raft/index.ts';
+import type { OperationKind, Result } from '../../../../../machines/requests/index.ts';
+import { invariant, type Json, lengthOf } from '../../../../../machines/util/index.ts';
 import {
   applyRecovery,
   CACHE_CHARACTERS,
@@ -16,8 +15,8 @@ import {
   StateItems,
 } from '../../../../core/replica/raft/index.ts';
 import { KEY_TABLE_PREFIXES, type KeyTable } from '../../../../core/replica/raft/registers/index.ts';
-import type { ActorStep } from '../../../../core/runtime/chart-actor.ts';
-import type { Sliced } from '../../../../core/util/sliced.ts';
+import type { ActorStep } from '../../../../core/runtime/index.ts';
+import type { Sliced } from '../../../../core/util/index.ts';
 import { outcomeOfChange } from '../../../wire/actor-changes.ts';
 import { type CommitOperation, decodeChange } from '../../../wire/actor-encoding.ts';
 import { hasActorData, hashPayload } from '../../../wire/idempotency.ts';

@@ -1,0 +1,70 @@
+/**
+ * The modules of the base that the server and the client may import. An `index.ts` exports what the server needs
+ * of its folder, so the folder's files can be moved and split without a change to the server.
+ */
+export const ENTRY_MODULES: readonly string[] = [
+  // The client imports single files, so that it loads nothing else.
+  'machines/server/actor-requests.ts',
+  'machines/session/session.machine.ts',
+  'machines/session/token.ts',
+  'machines/util/json-text.ts',
+  'machines/util/json.ts',
+  'machines/util/parse-json.ts',
+  'src/core/util/abort.ts',
+  'src/core/util/class-name.ts',
+  'src/core/util/hash.ts',
+  'src/core/util/state-paths.ts',
+  'src/core/util/transient-map.ts',
+
+  'machines/clocks/version-vector.ts',
+  'machines/conflict-store/operations.ts',
+  'machines/error-codes.ts',
+  'machines/index.ts',
+  'machines/maelstrom/index.ts',
+  'machines/operations.ts',
+  'machines/raft/index.ts',
+  'machines/register/index.ts',
+  'machines/requests/index.ts',
+  'machines/server/index.ts',
+  'machines/session/index.ts',
+  'machines/util/index.ts',
+  'machines/workloads.ts',
+
+  'src/core/maelstrom/index.ts',
+  'src/core/platform/index.ts',
+  'src/core/replica/gossip/index.ts',
+  'src/core/replica/index.ts',
+  'src/core/replica/raft/index.ts',
+  'src/core/replica/raft/registers/index.ts',
+  'src/core/runtime/index.ts',
+  'src/core/storage/index.ts',
+  'src/core/trace/index.ts',
+  'src/core/util/index.ts',
+  'src/core/wire/index.ts',
+  'src/core/xstate/index.ts',
+  // These differ from the rest of their folders in whether they need Node.
+  'src/core/platform/step-time.ts',
+  'src/core/platform/virtual-globals.ts',
+  'src/core/replica/open-disk.ts',
+  'src/core/storage/files/index.ts',
+  // The lint of XState's internals recognizes the imports of these files.
+  'src/core/xstate/events.ts',
+  'src/core/xstate/layout.ts',
+
+  'src/tools/cli/index.ts',
+  'src/tools/faults/index.ts',
+  'src/tools/histories/index.ts',
+  'src/tools/model-check/index.ts',
+  'src/tools/model-test/index.ts',
+  'src/tools/paths/index.ts',
+  'src/tools/search/digest.ts',
+  'src/tools/simulator/index.ts',
+  'src/tools/steps/values.ts',
+  'src/tools/ui/charts/draw/index.ts',
+  'src/tools/ui/charts/overview.ts',
+  'src/tools/ui/inspect/page/index.ts',
+  'src/tools/workloads/index.ts',
+  // Tests load the console's files that import these in Node, which cannot load the page's components.
+  'src/tools/ui/inspect/page/recording.ts',
+  'src/tools/ui/inspect/page/silence.ts',
+];
