@@ -14,7 +14,7 @@ const CONTEXT = 60;
 /**
  * Returns the parts of each text. The first and the last character in which it differs from another are marked. A text
  * of more than `most` characters keeps only its start and the surroundings of these characters. Each gap says
- * whether it hides more differences.
+ * whether it may hide more differences.
  */
 export function excerptsOf(texts: readonly string[], most: number): readonly (readonly ExcerptPart[])[] {
   // Any two texts first differ at a position at which two neighbours in the sorted list do.
@@ -41,12 +41,16 @@ function findDifference(a: string, b: string): { readonly start: number; readonl
   return { start, end };
 }
 
-/** Whether all texts have a part of one of them, at the same distance from their start or from their end. */
+/**
+ * Whether all texts have a part of one of them, at the same distance from their start or from their end. A part that
+ * fits at two places repeats itself, and one text may have more repetitions.
+ */
 function isCommon(texts: readonly string[], text: string, from: number, to: number): boolean {
   const part = text.slice(from, to);
-  return texts.every(
-    (other) => other.startsWith(part, from) || other.endsWith(part, other.length - text.length + to),
-  );
+  return texts.every((other) => {
+    const places = new Set([from, from + other.length - text.length]);
+    return [...places].filter((at) => at >= 0 && other.startsWith(part, at)).length === 1;
+  });
 }
 
 function excerptOf(
@@ -64,7 +68,7 @@ function excerptOf(
       { text: text.slice(from, cut), kind: 'same' },
       isCommon(texts, text, cut, resume)
         ? { text: ` … ${length} … `, kind: 'gap' }
-        : { text: ` … ${length} with differences … `, kind: 'different-gap' },
+        : { text: ` … ${length} that may differ … `, kind: 'different-gap' },
       { text: text.slice(resume, to), kind: 'same' },
     );
   };

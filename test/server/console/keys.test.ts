@@ -87,11 +87,17 @@ describe.skipIf(executable === null)('the keys of the console', () => {
     await shows('.versions mark', '2');
   });
 
-  it('says that long siblings also differ within a part that it leaves out', async () => {
-    const long = 'x'.repeat(2500);
-    await openKey({ mode: 'vv' }, `a${long}1${long}a`, `b${long}2${long}b`);
+  const items = Array.from({ length: 400 }, (_, place) => `item ${place}`).join();
+  const zeros = '0,'.repeat(1500);
+  it.each([
+    ['a difference', `a${items}1${items}a`, `b${items}2${items}b`, 2],
+    ['one more of many equal items', `a${zeros}a`, `b${zeros}0,b`, 2],
+    ['a common part that both ends have moved', `Ann${items}9`, `Bernd${items}10`, 2],
+    ['a common part', `Ann${items}1`, `Bernd${items}2`, 0],
+  ])('says whether long siblings may differ in a gap that hides %s', async (_, one, other, count) => {
+    await openKey({ mode: 'vv' }, one, other);
     await shows('.versions h2', '2 siblings');
-    expect(await page.locator('.versions mark', { hasText: 'with differences' }).count()).toBe(2);
+    expect(await page.locator('.versions mark', { hasText: 'that may differ' }).count()).toBe(count);
   });
 
   it('deletes a key again after a deletion with an unknown outcome', async () => {
