@@ -37,6 +37,9 @@ export function contentOf(value: object): unknown {
 const PRIVATE_FIELD =
   /[;{}\n]\s*#[\p{ID_Continue}$]+\s*[=;}\n]|(?:\.set|__privateAdd|PrivateFieldInitSpec)\(this,/u;
 
+/** Here `this` is the class. With `keepNames`, as under tsx, esbuild adds such a block to every class. */
+const STATIC_BLOCK = /\bstatic\s*\{[^{}]*\}/g;
+
 /** Whether an instance may have state that its own properties do not show. */
 export function hasHiddenState(value: object): boolean {
   const kind = kindOf(value);
@@ -56,7 +59,8 @@ function inspectClass(prototype: object): ClassTraits {
   if (parent === null) return { hasPrivateField: false, isStateless: true };
   return traits.getOrInsertComputed(prototype, () => {
     const type: unknown = asObject(prototype).constructor;
-    const source = typeof type === 'function' ? Function.prototype.toString.call(type) : '';
+    const text = typeof type === 'function' ? Function.prototype.toString.call(type) : '';
+    const source = text.replaceAll(STATIC_BLOCK, '');
     const { hasPrivateField, isStateless } = inspectClass(parent);
     // A function without any method is a mere marker, as the owner of a node is in Immutable.js.
     const hasNoMethod = Reflect.ownKeys(prototype).length === 1 && !source.includes('[native code]');

@@ -1,4 +1,5 @@
 import { isDeepStrictEqual } from 'node:util';
+import { transformSync } from 'esbuild';
 import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { type AnyStateMachine, createMachine, emit, fromPromise } from 'xstate';
@@ -51,6 +52,8 @@ class Cached extends Entity {
 function Marker() {}
 class Idle {}
 class Busy {}
+/** As esbuild compiles a class for tsx. */
+const Named = new Function(`${transformSync('class Named {}', { keepNames: true }).code} return Named`)();
 class HttpError extends Error {}
 
 function toForm(name: string): FormData {
@@ -100,6 +103,7 @@ describe('the equality', () => {
     ['an instance', (count) => new Item(count)],
     ['a hidden property', (value) => Object.defineProperty(new Item(0), 'id', { value })],
     ['an instance without state', (kind) => (kind === 1 ? new Idle() : new Busy())],
+    ['an instance whose class has a static block', (kind) => (kind === 1 ? new Named() : new Busy())],
     ['an entity whose `equals` ignores a field', (count) => new Entity(count)],
     ['a value with a cache', (count) => new Cached(count)],
     ['a marker without state', (count) => ({ count, owner: Reflect.construct(Marker, []) })],
