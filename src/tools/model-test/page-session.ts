@@ -183,7 +183,8 @@ function toMatcher(url: string | RegExp): Parameters<Page['route']>[0] {
 function readBody(request: Request): unknown {
   try {
     return request.postData() === null ? ANY_INPUT : request.postDataJSON();
-  } catch {
+  } catch (error) {
+    if (!String(error).includes('not a valid JSON')) throw error;
     return request.postData();
   }
 }

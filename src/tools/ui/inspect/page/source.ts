@@ -15,6 +15,12 @@ import { silences } from './silence.ts';
 /** How long to wait before the next attempt to reach the server. */
 const RETRY_MS = 1000;
 
+/** `fetch` fails with a TypeError, and an abort with a DOMException. The browser's console gets any other error. */
+function reportUnlessOffline(error: unknown): false {
+  if (!(error instanceof TypeError || error instanceof DOMException)) reportError(error);
+  return false;
+}
+
 /** Receives records from the program that served this page. When it has ended and is started again, it continues. */
 export function listenTo(
   open: (signal: AbortSignal) => Promise<Response>,
@@ -31,7 +37,7 @@ export function listenTo(
       chunks.next();
       recording.setSilent(false);
       reader.push(text);
-    }).catch(() => {});
+    }).catch(reportUnlessOffline);
     watching.unsubscribe();
     if (recording.ended || signal.aborted) return true;
     recording.setSilent(true);
@@ -39,7 +45,7 @@ export function listenTo(
   };
   return abortable(read)
     .pipe(
-      catchError(() => of(false)),
+      catchError((error) => of(reportUnlessOffline(error))),
       repeat({ delay: RETRY_MS }),
       takeWhile((isOver) => !isOver),
     )
