@@ -9,6 +9,7 @@ import { playPageFile } from '../../core/platform/package.ts';
 import { withoutConsole } from '../../core/platform/virtual-globals.ts';
 import { stepWithStockXState } from '../../core/runtime/step.ts';
 import type { TraceSink } from '../../core/trace/format.ts';
+import { counted } from '../../core/util/format.ts';
 import { inWords, UsageError } from '../../core/util/usage.ts';
 import { checkTargets } from '../faults/grammar.ts';
 import { openReport, writeReport } from '../report/file.ts';
@@ -178,7 +179,10 @@ async function runMany(
       if (outcome.failure !== null) break;
       campaign.add(outcome);
       if (hasWorkLimit && campaign.workShare >= 1) break;
-      if (showsProgress) progress.show(() => `${last.index + 1}${hasWorkLimit ? '' : ` of ${runs}`} seeds`);
+      if (showsProgress)
+        progress.show(() =>
+          hasWorkLimit ? counted(last.index + 1, 'seed') : `${last.index + 1} of ${runs} seeds`,
+        );
     }
   } finally {
     progress.end();

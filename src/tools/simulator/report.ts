@@ -109,13 +109,16 @@ export function suggestAssumptions(options: SimulationOptions, history: readonly
     ({ client }) => client,
   );
   const hasMoved = byClient.values().some((own) => own.some(({ node }) => node !== own[0]!.node));
+  // In every seed, the test of progress may move a client. With roles, the types of its requests do that as well.
+  const isAvoidable =
+    movesClients || (protocol.workload === 'model' && !protocol.stickyClients && protocol.roles.length === 1);
   return [
     ...(hasExtraNode
       ? [
           `This run has ${nodes} nodes. If the protocol relies on ${protocol.nodes}, declare nodeCount: ${protocol.nodes} in protocol().`,
         ]
       : []),
-    ...(movesClients && hasMoved
+    ...(isAvoidable && hasMoved
       ? [
           'In this run, a client changes its node. If the protocol relies on each client staying with one, declare stickyClients: true in protocol().',
         ]

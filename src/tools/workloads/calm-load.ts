@@ -101,6 +101,9 @@ type Kind = {
 /** A call that the rule has begun. */
 type Begun = { readonly kind: Kind; readonly call: OpenCall; outcome(): CallOutcome | null };
 
+/** A client and its call, with the node to which it must go, if that is not the server whose turn it is. */
+type Drawn = [client: number, call: UnaddressedCall | null, node?: string];
+
 const TICK_MS = 20;
 /** More clients share the operations of this many, so that a model's checker can decide the history. */
 const MAX_ACTIVE_CLIENTS = 9;
@@ -143,6 +146,8 @@ export class CalmLoad {
   readonly #ofCharts = new Map<number, Begun>();
   /** The calls that have not blocked before their charts gave up. Asking the model is a search. */
   readonly #unblocked = new WeakSet<Begun>();
+  /** The sticky clients whose node is away. */
+  readonly #stranded = new Set<number>();
   readonly #limit: TimeLimit;
   #doubt: keyof typeof DOUBTS | null = null;
   #hasGivenUpBlocked = false;
@@ -277,7 +282,7 @@ export class CalmLoad {
       // A node may still be busy with the burst, although it has replied.
       if (stall === null && !isFirstLook) yield this.#backOff();
       for (const kind of this.#kinds.values())
-        stall ??= yield* this.#askInTurn(kind, () => this.#drawCallOf(kind));
+        stall ??= yield* this.#askInTurn(kind, (server) => this.#drawCallOf(kind, server));
       if (stall !== null) return stall;
       const open = this.#listOpen();
       const remaining = waiting?.filter((call) => open.some((one) => isSameCall(one, call))) ?? open;
@@ -300,14 +305,14 @@ export class CalmLoad {
   }
 
   /** A node may refuse a request because it is busy, or not in charge. So each server gets one of this kind alone. */
-  *#askInTurn(kind: Kind, draw: () => [client: number, call: UnaddressedCall | null]): Waiting<Stall | null> {
+  *#askInTurn(kind: Kind, draw: (server: string) => Drawn): Waiting<Stall | null> {
     const { isOver } = this.#cluster;
     const servers = this.#listServers(kind);
     for (let turn = 0; turn < servers.length && this.#isOwed(kind) && !isOver(); turn += 1) {
-      const [client, call] = draw();
-      if (call === null) break;
       const position = (this.#position + kind.refusals) % servers.length;
-      this.#send(client, { ...call, node: servers[position]! }, kind);
+      const [client, call, node = servers[position]!] = draw(servers[position]!);
+      if (call === null) break;
+      this.#send(client, { ...call, node }, kind);
       const stall = yield* this.#pause();
       if (stall !== null) return stall;
       if (kind.isServed) this.#position = position;
@@ -316,15 +321,21 @@ export class CalmLoad {
     return null;
   }
 
-  /** A client sends only what its own replies allow, so there may be none that can. */
-  #drawCallOf({ name }: Kind): [client: number, call: Call | null] {
+  /**
+   * A client sends only what its own replies allow, so there may be none that can. A sticky client keeps its node, so one
+   * of this server is preferred.
+   */
+  #drawCallOf({ name }: Kind, server: string): Drawn {
     const idle = this.#listIdle();
+    let elsewhere: Drawn = [-1, null];
     for (let draws = 0; draws < MAX_DRAWS && idle.length > 0; draws += 1) {
       const client = idle[draws % idle.length]!;
       const call = this.#cluster.drawCall(client);
-      if (nameKind(call) === name) return [client, call];
+      if (nameKind(call) !== name || this.#isStranded(call)) continue;
+      if (!this.#cluster.workload.hasStickyClients || call.node === server) return [client, call];
+      elsewhere = [client, call, this.#cluster.away.includes(call.node) ? server : call.node];
     }
-    return [-1, null];
+    return elsewhere;
   }
 
   *#burst(): Waiting<void> {
@@ -398,9 +409,22 @@ export class CalmLoad {
 
   #sendNext(client: number): void {
     const call = this.#cluster.drawCall(client);
+    if (this.#isStranded(call)) {
+      // New clients take the nodes in turn, so the load moves to those that remain.
+      this.#stranded.add(client);
+      this.#cluster.reserveClient();
+      return;
+    }
     const servers = this.#listServers({ type: call.request.type });
     const node = servers.includes(call.node) ? call.node : servers[client % servers.length]!;
     this.#send(client, { ...call, node }, this.#kinds.get(nameKind(call)) ?? this.#addKind(call));
+  }
+
+  /** Whether this is the call of a sticky client whose node is away, while other clients still have a node for it. */
+  #isStranded({ node, request }: Call): boolean {
+    const { workload, away } = this.#cluster;
+    if (!workload.hasStickyClients || !away.includes(node)) return false;
+    return workload.listHandlers?.(request.type).some((name) => !away.includes(name)) ?? true;
   }
 
   #addKind(call: UnaddressedCall, server?: string): Kind {
@@ -452,7 +476,7 @@ export class CalmLoad {
   /** A client that has given up makes no further call, so the next message to it is the late reply. */
   #listIdle(): number[] {
     const givenUp = this.#findGivenUp();
-    return this.#cluster.listIdle().filter((client) => !givenUp.has(client));
+    return this.#cluster.listIdle().filter((client) => !givenUp.has(client) && !this.#stranded.has(client));
   }
 
   /** The requests that client charts have given up, and to which a running node still owes a reply, by their clients. */

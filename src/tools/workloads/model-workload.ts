@@ -80,6 +80,7 @@ export function createModelWorkload(
     rule: 'any reply is allowed',
     replies: { '*': [] },
     needs: 'majority',
+    hasStickyClients: protocol.stickyClients,
     clients: (clientsOptions) => createClients(options, clientsOptions),
     toOperations: ({ request }) => (hasTransitionFor(types, request.type) ? [toOperation(request)] : []),
     check: () => UNCHECKED,

@@ -65,6 +65,8 @@ export type Workload = {
   listNonBlocking?(calls: readonly OpenCall[], history: readonly HistoryEvent[]): OpenCall[];
   /** Any definite error except 11 counts as service, because no model says when an operation must succeed. */
   readonly refusalsServe?: boolean;
+  /** The protocol relies on each client staying with its node, also if that node refuses it or is away. */
+  readonly hasStickyClients?: boolean;
   /** For a protocol with several roles: the nodes whose charts have a transition for this type of request. */
   readonly listHandlers?: (type: string) => readonly string[];
   /** A request that the problem has, but that the load does not need. */

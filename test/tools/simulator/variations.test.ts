@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { assign, createMachine } from 'xstate';
+import { type AnyStateMachine, assign, createMachine } from 'xstate';
 import {
   always,
   eventuallyAlways,
@@ -84,6 +84,49 @@ describe('the clients of an own workload', () => {
 
   it('stay with one node if the protocol relies on that', () => {
     expect(simulate(basket(true), { ...BRIEF, seeds: 3 })).toContain('each client stays with one node');
+  });
+
+  describe('while progress is tested', () => {
+    const refuse = { actions: reply({ type: 'error', code: 11 }) };
+    const serve = { actions: reply({ type: 'go_ok' }) };
+    const declare = (chart: AnyStateMachine, options: { stickyClients?: boolean; tolerates?: number }) =>
+      protocol({
+        node: chart,
+        requests,
+        failures: 'none',
+        workload: { operations: [{ type: 'go' }] },
+        properties: [
+          always('each client uses one node', (_, { history }) => {
+            const last = history.at(-1);
+            return history.find(({ client }) => client === last?.client)?.node === last?.node;
+          }),
+        ],
+        ...options,
+      });
+    const servedByN1 = createMachine({
+      context: ({ input }) => ({ id: Object(input).id }),
+      on: { go: [{ guard: ({ context }) => context.id === 'n1', ...serve }, refuse] },
+    });
+
+    it('stay with a node that is away, and the failure of other clients names the declaration', () => {
+      const options = { ...BRIEF, seed: 1, seeds: 2 };
+      expect(() => simulate(declare(idle, { tolerates: 2 }), options)).toThrow(/stickyClients: true/);
+      expect(findFailure(declare(idle, { tolerates: 2, stickyClients: true }), 4, { seconds: 1 })).toBeNull();
+    });
+
+    it('stay with a node that refuses them', () => {
+      const slow = createMachine({
+        initial: 'starting',
+        states: { starting: { on: { go: refuse }, after: { 20000: 'ready' } }, ready: { on: { go: serve } } },
+      });
+      expect(simulate(declare(slow, { stickyClients: true }), { ...BRIEF, seeds: 2 })).toContain('OK');
+    });
+
+    it('still fail a cluster that needs the node that is away', () => {
+      const fragile = declare(servedByN1, { tolerates: 1, stickyClients: true });
+      expect(() => simulate(fragile, { ...BRIEF, seeds: 20, nodes: 3 })).toThrow('served no "go"');
+      expect(check(fragile).text).toContain('served no "go"');
+    });
   });
 });
 
