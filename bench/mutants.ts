@@ -39,6 +39,8 @@ type Row = {
   /** The mutants that count for this tool. */
   readonly bugs: number;
   readonly missed: readonly string[];
+  /** The mutants for which the tool has ended without a verdict. They are neither noticed nor missed. */
+  readonly unjudged: readonly string[];
   readonly cpuSeconds: number;
 };
 
@@ -150,18 +152,21 @@ async function measureFile(file: string, options: Options, dir: string, judge: J
   for (const tool of save ? [] : tools) {
     const usual = await judge.ask({ tool, original, mutant: original, limitSeconds });
     if (usual.verdict === 'fail') throw new Error(`${tool} fails the unchanged ${file}: ${usual.why}`);
+    if (usual.verdict === 'none')
+      throw new Error(`${tool} has no verdict on the unchanged ${file}: ${usual.why}`);
     const bugs = sample.filter((mutant) => options.only || countsFor(tool, file, mutant));
-    const [missed, times]: [string[], number[]] = [[], []];
+    const [missed, unjudged, times]: [string[], string[], number[]] = [[], [], []];
     for (const { name, module, line, kind, change } of bugs) {
       const { verdict, why, cpuSeconds } = await judge.ask({ tool, original, mutant: module, limitSeconds });
       // The budget of `check` leaves Raft unknown, so only another verdict than the original's counts.
       const isMissed = verdict === 'pass' || verdict === usual.verdict;
       if (isMissed) missed.push(name);
+      if (verdict === 'none') unjudged.push(name);
       times.push(cpuSeconds);
       const detail = isMissed ? `MISSED line ${line}, ${kind}: ${change.slice(0, 160)}` : (why ?? '');
       process.stderr.write(`${tool} ${name}: ${verdict} in ${cpuSeconds.toFixed(1)} s; ${detail}\n`);
     }
-    rows.push({ tool, file, bugs: bugs.length, missed, cpuSeconds: mean(times) ?? 0 });
+    rows.push({ tool, file, bugs: bugs.length, missed, unjudged, cpuSeconds: mean(times) ?? 0 });
   }
   return rows;
 }
@@ -178,7 +183,9 @@ async function repeat(options: Options, dir: string): Promise<Row[]> {
   return [...Map.groupBy(rows, ({ tool }) => tool)].flatMap(([tool, own]) => {
     const bugs = own.reduce((sum, row) => sum + row.bugs, 0);
     const cpuSeconds = own.reduce((sum, row) => sum + row.cpuSeconds * row.bugs, 0) / bugs;
-    return [...own, { tool, file: 'all', bugs, missed: own.flatMap(({ missed }) => missed), cpuSeconds }];
+    const missed = own.flatMap((row) => row.missed);
+    const unjudged = own.flatMap((row) => row.unjudged);
+    return [...own, { tool, file: 'all', bugs, missed, unjudged, cpuSeconds }];
   });
 }
 
@@ -191,10 +198,11 @@ runScript({
     markdown(rows, [
       ['tool', ({ tool }) => tool],
       ['protocol', ({ file }) => file],
-      ['noticed', ({ bugs, missed }) => bugs - missed.length],
+      ['noticed', ({ bugs, missed, unjudged }) => bugs - missed.length - unjudged.length],
       ['of', ({ bugs }) => bugs],
       ['CPU seconds each', ({ cpuSeconds }) => cpuSeconds],
       ['missed', ({ file, missed }) => (file === 'all' ? '' : missed.join(' '))],
+      ['no verdict', ({ file, unjudged }) => (file === 'all' ? '' : unjudged.join(' '))],
     ]),
   subject: ({ only, perFile }) => (only ? 'the given mutants' : `${perFile} mutants of each protocol`),
 });

@@ -13,7 +13,11 @@ export type Task = {
   readonly mutant: string;
   readonly limitSeconds: number;
 };
-export type Result = { readonly verdict: 'pass' | 'fail' | 'unknown' | 'timeout'; readonly why?: string };
+/** The verdict is `none` if `sim` has ended without one, as it does if the build is broken. */
+export type Result = {
+  readonly verdict: 'pass' | 'fail' | 'unknown' | 'timeout' | 'none';
+  readonly why?: string;
+};
 
 /** The timeouts and crashes of the first rounds of `actorum check`. */
 const ROUNDS = [
@@ -50,7 +54,9 @@ function runSim({ mutant, limitSeconds }: Task, options: readonly string[]): Res
   );
   if (status === null) return { verdict: 'timeout' };
   if (status === 0) return { verdict: 'pass' };
-  const why = /"failure":"(.*)/.exec(stdout)?.[1] ?? stderr;
+  // An error of the command has the same exit status as a verdict, but prints no JSON.
+  const why = /"failure":"(.*)/.exec(stdout)?.[1];
+  if (why === undefined) return { verdict: 'none', why: firstLine(stderr) };
   return { verdict: status === 2 ? 'unknown' : 'fail', why: firstLine(why) };
 }
 
