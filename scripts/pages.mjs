@@ -55,10 +55,8 @@ async function buildPlayPage(build) {
       )
       .trimEnd();
   };
-  const define = {
-    RAFT_OVERVIEW,
-    RAFT_SOURCES: JSON.stringify(Object.fromEntries(files.map((file) => [file, readShown(file)]))),
-  };
+  const sources = JSON.stringify(Object.fromEntries(files.map((file) => [file, readShown(file)])));
+  const define = { RAFT_OVERVIEW, RAFT_SOURCES: JSON.stringify(gzipSync(sources).toString('base64')) };
   // The page is also published without the package.
   const script = await bundleOf(build, `${PLAY}/main.tsx`, define, true);
   mkdirSync('dist/play', { recursive: true });

@@ -3,14 +3,23 @@ import { replayCommand } from '../../../simulator/options.ts';
 import { findGuardSource, findTransitionSource, type Passage, type Sources } from '../code.ts';
 import { addressOf, type Props } from './view.ts';
 
-/** The files of machines/raft/, from the build. */
-declare const RAFT_SOURCES: Sources;
+/** The files of machines/raft/, from the build: JSON, compressed with gzip, in Base64. */
+declare const RAFT_SOURCES: string;
+
+const packed = new Blob([Uint8Array.from(atob(RAFT_SOURCES), (char) => char.charCodeAt(0))]);
+const unpacked: Promise<Sources> = new Response(
+  packed.stream().pipeThrough(new DecompressionStream('gzip')),
+).json();
 
 /** The link of the session, or the code of a transition. */
 export function Dialog({ game, view: { dialog }, setView }: Props) {
   const { session } = game;
   const ref = useRef<HTMLDialogElement>(null);
-  useLayoutEffect(() => ref.current?.showModal(), []);
+  const [sources, setSources] = useState<Sources>();
+  useLayoutEffect(() => {
+    ref.current?.showModal();
+    void unpacked.then(setSources);
+  }, []);
   const { rule, text = 'Share this moment' } = (dialog === 'share' ? null : dialog) ?? {};
   return (
     <dialog ref={ref} class="card" aria-label={text} onClose={() => setView({ dialog: null })}>
@@ -30,9 +39,21 @@ export function Dialog({ game, view: { dialog }, setView }: Props) {
               This is the correct code. src/tools/simulator/planted-bugs.ts has the planted bug.
             </p>
           ) : null}
-          <Code title="The transition" passage={findTransitionSource(rule, RAFT_SOURCES)} margin={3} />
-          {rule.guard === '' ? null : (
-            <Code title="Its condition" passage={findGuardSource(rule.guard, RAFT_SOURCES)} margin={0} />
+          {sources && (
+            <Code
+              title="The transition"
+              sources={sources}
+              passage={findTransitionSource(rule, sources)}
+              margin={3}
+            />
+          )}
+          {sources && rule.guard !== '' && (
+            <Code
+              title="Its condition"
+              sources={sources}
+              passage={findGuardSource(rule.guard, sources)}
+              margin={0}
+            />
           )}
         </>
       )}
@@ -66,14 +87,16 @@ function Copy({ label, text }: { readonly label: string; readonly text: string }
 /** @param props.margin the number of lines before and after the passage */
 function Code({
   title,
+  sources,
   passage: { file, first, last },
   margin,
 }: {
   readonly title: string;
+  readonly sources: Sources;
   readonly passage: Passage;
   readonly margin: number;
 }) {
-  const lines = (RAFT_SOURCES[file] ?? '').split('\n').map((text, at) => ({ text, number: at + 1 }));
+  const lines = (sources[file] ?? '').split('\n').map((text, at) => ({ text, number: at + 1 }));
   return (
     <>
       <h3>
