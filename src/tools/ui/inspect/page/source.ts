@@ -15,9 +15,9 @@ import { silences } from './silence.ts';
 /** How long to wait before the next attempt to reach the server. */
 const RETRY_MS = 1000;
 
-/** `fetch` fails with a TypeError, and an abort with a DOMException. The browser's console gets any other error. */
+/** `fetch` fails with a TypeError, and an abort with a DOMException. Any other error stays unhandled. */
 function reportUnlessOffline(error: unknown): false {
-  if (!(error instanceof TypeError || error instanceof DOMException)) reportError(error);
+  if (!(error instanceof TypeError || error instanceof DOMException)) void Promise.reject(error);
   return false;
 }
 
