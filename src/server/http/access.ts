@@ -102,7 +102,9 @@ export function checkToken(
 
 /** Checks a request to a node without credentials. @throws HttpError 403 if it shows a proxy, and is no health check */
 export function checkProxy(request: FastifyRequest): void {
-  const problem = describeProxy(request.raw, '--token-file or an authorize hook (docs/access.md)');
+  // The message names the command, because `actorum dev` has no such option.
+  const remedy = 'an authorize hook (docs/access.md) or "actorum serve --token-file"';
+  const problem = describeProxy(request.raw, remedy);
   if (problem !== null && !['/health', '/ready'].includes(request.routeOptions.url ?? ''))
     throw new HttpError(403, ERROR.abort, problem);
 }

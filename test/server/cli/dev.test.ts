@@ -78,7 +78,10 @@ it('reloads when an import changes, keeps actors and timers, and survives a synt
   expect(await add()).toBe(1);
   const socket = dial(Number(new URL(url!).port), '127.0.0.1');
   socket.write('GET /backup HTTP/1.0\r\nHost: localhost\r\n\r\n');
-  expect(await text(socket)).toContain('come through a proxy');
+  const refusal = await text(socket);
+  expect(refusal).toContain('come through a proxy');
+  // Each option in the advice belongs to `dev`, unless the advice names another command.
+  expect(refusal.match(/(?<!actorum serve )--[a-z-]+/g)).toEqual(['--insecure']);
 
   save('counter.ts', `${machine('./lib/step.mjs')} const = ;`);
   await expect
@@ -127,6 +130,16 @@ it('reloads when an import changes, keeps actors and timers, and survives a synt
   expect((await post('a/fire', {})).value).toBe('closed');
   dev.child.kill('SIGINT');
   expect(await dev.exit()).toBe(0);
+});
+
+it.runIf(SOAK)('serves a request from a proxy with --insecure', async () => {
+  const { save, start } = project();
+  save('lib/step.mjs', 'export const STEP = 1;');
+  save('counter.ts', machine('./lib/step.mjs'));
+  const { output } = start('counter.ts', '--insecure');
+  const [, url] = await vi.waitUntil(() => /Console +(\S+)\/ui\//.exec(output()), PATIENT);
+  const answer = await fetch(`${url}/actors/counter`, { headers: { 'x-forwarded-for': '192.0.2.1' } });
+  expect(answer.status).toBe(200);
 });
 
 it.runIf(SOAK)(
