@@ -61,7 +61,8 @@ export function createDivergenceError(index: number): StorageError {
 export function describeMissingEvidence(index: number): string {
   return (
     `the leader no longer knows the terms up to index ${index}, so this node cannot tell whether its data differs from that of the majority; ` +
-    'move the directory away and start the node again, while the other members form a majority. Keep the directory if another node ' +
-    'may have been restored from an old copy, because it may then be the only one with some acknowledged writes'
+    'if another member has run 0.4.0 or later since this node fell behind, make it the leader, and start this node again. ' +
+    'Otherwise move the directory away and start the node again, while the other members form a majority. Keep the directory if ' +
+    'another node may have been restored from an old copy, because it may then be the only one with some acknowledged writes'
   );
 }

@@ -144,7 +144,7 @@ it('a follower that has only missed as many terms catches up, unless its leader 
     await cluster.run('n1').catch(() => {});
     await expect
       .poll(() => cluster.log('n1'), PATIENCE)
-      .toMatch(/no longer knows the terms.*Keep the directory/);
+      .toMatch(/no longer knows the terms.*make it the leader.*Otherwise move.*Keep the directory/);
     await cluster.stop('n1');
   }
   await cluster.run('n1');
