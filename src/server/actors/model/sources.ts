@@ -56,7 +56,7 @@ export type SourceOptions = {
    * 1000.
    *
    * A function gets the error and the number of the failed attempt, from 1. Its result is the delay, without doubling,
-   * jitter or `maxBackoffMs`. With `undefined`, the default applies. A result of another type, such as a `Duration`,
+   * jitter or `maxBackoffMs`. With `undefined`, the default applies. A delay of another type, such as a `Duration`,
    * fails the invocation with a `TypeError`.
    *
    * @example
@@ -227,7 +227,7 @@ export function computeConcurrencyKey(source: DefinedSource, input: unknown): st
 /**
  * Calls a source's `backoffMs`, if that is a function.
  * @returns the delay that it names, or undefined for the usual back-off
- * @throws what the function throws, a RangeError for a number that is no valid delay, or a `WrongDelayType`
+ * @throws what the function throws, a RangeError for an invalid number or a falsy result, or a `WrongDelayType`
  */
 export function computeNamedDelayMs(
   { name, backoffMs }: DefinedSource,
@@ -237,8 +237,9 @@ export function computeNamedDelayMs(
   const ms: unknown = typeof backoffMs === 'function' ? backoffMs(error, attempt) : undefined;
   if (ms === undefined || (typeof ms === 'number' && ms >= 0 && ms <= MAX_NAMED_DELAY_MS)) return ms;
   const allowed = `a number of milliseconds from 0 to ${MAX_NAMED_DELAY_MS}, or undefined`;
-  if (typeof ms === 'number' || ms === null)
-    throw new RangeError(`it returned ${ms}; it must return ${allowed}`);
+  // A result such as the `false` of `error.isThrottled && error.waitMs` names no delay, so no retry can be too early.
+  if (typeof ms === 'number' || !ms)
+    throw new RangeError(`it returned ${describeResult(ms)}; it must return ${allowed}`);
   ignoreRejection(ms);
   const { value, advice } = describeNonNumber(ms);
   const text = `backoffMs of ${name} returned ${value}, but it must return ${allowed}; ${advice}`;

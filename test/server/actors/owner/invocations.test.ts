@@ -460,6 +460,9 @@ describe('retries', () => {
     [() => Number.NaN, 'it returned NaN'],
     [() => Infinity, 'it returned Infinity'],
     [() => null, 'it returned null'],
+    // These are what `error.isThrottled && error.waitMs` and `header && 1000 * Number(header)` can return.
+    [() => false, 'it returned false'],
+    [() => '', 'it returned ""'],
   ])('use the usual back-off, and log why, if backoffMs is %s', async (backoffMs, reason) => {
     const { owner, calls, invoke } = services({ a: { retries: 1, backoffMs: backoffMs as never } });
     await invoke('a');
