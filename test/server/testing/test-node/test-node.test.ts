@@ -1,3 +1,4 @@
+import { EventEmitter, once } from 'node:events';
 import { readFile } from 'node:fs/promises';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
@@ -117,6 +118,44 @@ describe('the clock of a test node', () => {
     await node.create('job', 'a');
     await node.advance(0);
     expect(times).toEqual([START_MS]);
+  });
+
+  it('stands still for a mock that records the time of each call, and then takes a while', async () => {
+    const times: number[] = [];
+    const record = () => {
+      times.push(Date.now() - START_MS, Date.now() - START_MS);
+      return sleep(5);
+    };
+    const job = createJob(record, { concurrency: 1, rate: { starts: 2, periodMs: 1000 } });
+    const node = await start({ actors: { job }, promiseWaitMs: 100_000 });
+    for (const id of ['a', 'b', 'c', 'd']) await node.create('job', id);
+    await node.advance(1000);
+    expect(times).toEqual([0, 0, 0, 0, 1000, 1000, 1000, 1000]);
+  });
+
+  it('shows a promise all waits between two readings, also for the timer of another promise', async () => {
+    const ticks = new EventEmitter();
+    const waitedMs: number[] = [];
+    let ticking: Promise<void> | undefined;
+    async function tick(): Promise<void> {
+      await once(ticks, 'listening');
+      for (let count = 0; count < 3; count++) await sleep(10);
+    }
+    const job = createJob(async () => {
+      const startMs = Date.now();
+      if (ticking === undefined) {
+        ticking = tick();
+        return;
+      }
+      ticks.emit('listening');
+      await ticking;
+      waitedMs.push(Date.now() - startMs);
+    });
+    const node = await start({ actors: { job }, promiseWaitMs: 100_000 });
+    for (const id of ['a', 'b']) await node.create('job', id);
+    await node.advance(0);
+    // A timer of Node.js can fire a millisecond early.
+    expect(waitedMs[0]).toBeGreaterThanOrEqual(27);
   });
 
   it('takes only a number as promiseWaitMs', () =>
