@@ -24,6 +24,7 @@ import {
   expectSignedCursor,
 } from './application/expectations.ts';
 import { createQueue, FIRST_QUEUE_FORMAT, JOB_IDS } from './application/queue.ts';
+import { createQuotas, FIRST_QUOTA_FORMAT, QUOTA_JOB_IDS, USED_STARTS } from './application/quotas.ts';
 import { FIRST_FORMAT, type Receipts } from './application/receipts.ts';
 import { listHashes, REQUESTS, sendAll } from './application/requests.ts';
 import { goldenPath, listFormats, SCHEMA } from './golden.ts';
@@ -256,6 +257,39 @@ describe.each(listFormats().filter((format) => format >= FIRST_QUEUE_FORMAT && (
     it.skipIf(!hasPostgres)('on PostgreSQL', async () => {
       const { store } = await loadDump(format, 'queue');
       await expectOrder({ store, storeSchema: SCHEMA });
+    });
+  },
+);
+
+describe.each(listFormats().filter((format) => format >= FIRST_QUOTA_FORMAT && (SOAK || format < FORMAT)))(
+  'the starts that format %i has counted still use up their rates',
+  (format) => {
+    /** Raises each rate by one start, so that exactly one of its two waiting jobs may run. */
+    async function expectOneMoreStart(options: NodeOptions): Promise<void> {
+      const started: string[] = [];
+      const actors = createQuotas(USED_STARTS + 1, (name) => started.push(name));
+      const { ask } = await start({ ...options, actors });
+      const types = Object.keys(actors).sort();
+      const [next, last] = QUOTA_JOB_IDS.slice(USED_STARTS);
+      for (const type of types) {
+        await expect
+          .poll(() => ask('GET', `/actors/${type}/${next}`), { timeout: 60_000 })
+          .toMatchObject({ value: 'done' });
+        await expect
+          .poll(async () => (await ask('GET', `/actors/${type}/${last}`)).invocations)
+          .toContainEqual(expect.objectContaining({ waitsFor: 'rate' }));
+      }
+      expect(started.sort()).toEqual(types.map((type) => `${type}/${next}`));
+    }
+
+    it('on Raft', () => expectOneMoreStart({ dataDir: unpack(format, 'quotas') }));
+
+    it.skipIf(!hasPostgres)('on PostgreSQL', async () => {
+      const { store, sql } = await loadDump(format, 'quotas');
+      // Starts also expire while no worker runs, so this moves the newest one to a day from now.
+      await sql.query(`update ${SCHEMA}.starts set until_ms = until_ms - (select max(until_ms) from ${SCHEMA}.starts)
+        + extract(epoch from now() + interval '1 day') * 1000`);
+      await expectOneMoreStart({ store, storeSchema: SCHEMA });
     });
   },
 );
