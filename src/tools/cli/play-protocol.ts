@@ -9,7 +9,7 @@ import type { NextSteps } from '../steps/next-steps.ts';
 import { type InspectServer, readPage, startServer } from '../ui/inspect/server.ts';
 import { createHeader } from './observers.ts';
 import { watchModules } from './run-after-changes.ts';
-import { startWorkers } from './worker-pool.ts';
+import { ignoreProcessEnd, startWorkers } from './worker-pool.ts';
 
 /**
  * The server of `play FILE` and `check --inspect`. It keeps the chosen steps. The user's module runs in a worker process,
@@ -116,8 +116,8 @@ class PlaySession {
     void this.#enqueue(() => this.#replay());
   }
 
-  close(): Promise<void> {
-    return this.#worker.destroy().catch(() => {});
+  async close(): Promise<void> {
+    await this.#worker.destroy().catch(ignoreProcessEnd);
   }
 
   async #replay(): Promise<void> {
@@ -157,7 +157,8 @@ class PlaySession {
     const { file } = this.#subject;
     const worker = this.#worker;
     const signal = AbortSignal.timeout(TASK_LIMIT_MS);
-    return worker.run({ ...this.#subject, method, steps }, { name: 'play', signal }).catch(() => {
+    return worker.run({ ...this.#subject, method, steps }, { name: 'play', signal }).catch((error) => {
+      if (!signal.aborted) ignoreProcessEnd(error);
       if (worker !== this.#worker) return this.#ask(method, steps);
       return signal.aborted
         ? `${file} has not returned within ${TASK_LIMIT_MS / 1000} s; look for an endless loop`

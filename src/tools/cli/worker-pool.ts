@@ -1,6 +1,8 @@
 import { Tinypool } from 'tinypool';
+import { messageOf } from '../../core/util/format.ts';
 import { UsageError } from '../../core/util/usage.ts';
 import type { SimulationTask, WorkerReply } from '../simulator/task.ts';
+import { isSystemError } from '../util/try-files.ts';
 
 /** Workers that perform the runs of `actorum sim`. */
 export type WorkerPool = {
@@ -37,6 +39,15 @@ export function startWorkers(processes: number, actors = '', worker: URL = WORKE
   });
 }
 
+/** Tinypool's texts for a process that has ended by itself, or that it has ended. Its errors have no code. */
+const PROCESS_ENDS = ['Worker exited unexpectedly', 'Terminating worker thread'];
+
+/** Returns null if an error of a pool says that a process has ended or is out of reach, and throws any other one. */
+export function ignoreProcessEnd(error: unknown): null {
+  if (isSystemError(error) || PROCESS_ENDS.includes(messageOf(error))) return null;
+  throw error;
+}
+
 /** Lets such processes perform runs. */
 export function processPool(...given: Parameters<typeof startWorkers>): WorkerPool {
   const pool = startWorkers(...given);
@@ -50,7 +61,7 @@ export function processPool(...given: Parameters<typeof startWorkers>): WorkerPo
   });
   return {
     async run(task) {
-      const reply = hasFailed ? null : await pool.run(task).catch(() => null);
+      const reply = hasFailed ? null : await pool.run(task).catch(ignoreProcessEnd);
       if (reply !== null || !hasFailed) return reply;
       throw new UsageError('a worker process ended before its first run', 'try a smaller --jobs');
     },

@@ -1,4 +1,5 @@
 import { durationText } from '../../core/runtime/introspection/labels.ts';
+import { messageOf } from '../../core/util/format.ts';
 import { inWords } from '../../core/util/usage.ts';
 import type { Calls } from './calls.ts';
 import type { RealWork } from './real-work.ts';
@@ -22,6 +23,9 @@ export class Leftovers {
   readonly #timers = new Set<Timer>();
   readonly #calls = new Set<Calls>();
   readonly #names = new Set<string>();
+  /** The messages of the errors that leftovers have thrown when they were ended. */
+  readonly #errors = new Set<string>();
+  #released: Promise<void> | undefined;
 
   constructor(work: RealWork) {
     this.#work = work;
@@ -52,20 +56,22 @@ export class Leftovers {
 
   /** Ends the calls and fires the short timers at the end of a test, so that shared modules work in later tests. */
   release(): Promise<void> {
-    return this.#end(({ delayMs }) => delayMs <= SHORT_MS);
+    this.#released ??= this.#end(({ delayMs }) => delayMs <= SHORT_MS);
+    return this.#released;
   }
 
   #listOpenCalls(): Calls[] {
     return [...this.#calls].filter(({ isAnyOpen }) => isAnyOpen);
   }
 
-  /** An instance that was stopped may throw or reject, which says nothing about its machine. */
+  /** An instance that was stopped may throw or reject, which says nothing about its machine. The report only mentions it. */
   async #end(isFired: (timer: Timer) => boolean): Promise<void> {
     if (this.isEmpty) return;
     using time = new VirtualTime(this.#work);
     time.adopt([...this.#timers].filter(isFired));
+    const note = (error: unknown) => this.#errors.add(messageOf(error));
     const attempt = async (call: () => void) => {
-      await Promise.try(() => time.run(call)).catch(() => {});
+      await Promise.try(() => time.run(call)).catch(note);
       await this.#work.settle();
     };
     for (let round = 0; round < ROUNDS.timers; round += 1) {
@@ -76,8 +82,14 @@ export class Leftovers {
       for (const timer of [...time.timers].filter(isFired).sort((a, b) => a.dueMs - b.dueMs))
         if (time.timers.has(timer)) await attempt(() => time.fire(timer));
     }
-    await time.wait(0).catch(() => {});
+    await time.wait(0).catch(note);
     for (const timer of [...time.timers]) moveTimer(timer, this.#timers);
+  }
+
+  /** A paragraph for the report; empty if no leftover has thrown. */
+  describeErrors(): string {
+    const errors = [...this.#errors].slice(0, MAX_LISTED).join('; ');
+    return errors && `Code that outlived its path has thrown, which is no failure: ${errors}`;
   }
 
   /** A paragraph for the report; empty if no timer was left. */

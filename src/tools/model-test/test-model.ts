@@ -106,7 +106,7 @@ async function testSteps(
       ? ['Only the given `steps` were taken, so `uncovered` lists all that they leave out.']
       : []),
     ...listUnusedExamples({ ...model, events }).map((type) => `No state handles the event "${type}".`),
-    ...run.describeTimers(harness.stop !== undefined),
+    ...(await run.finish(harness.stop !== undefined)),
   ];
   return { ...result, cutOff: null, report: report.filter((text) => text !== '').join('\n\n') };
 }
@@ -158,7 +158,7 @@ async function testMember(member: Member) {
     excused.size === 0
       ? ''
       : `The implementation throws on answers to messages that it has not sent, which is no failure: ${[...excused].join('; ')}`,
-    ...run.describeTimers(harness.stop !== undefined),
+    ...(await run.finish(harness.stop !== undefined)),
   ];
   return { planned, paths, uncovered, notes };
 }

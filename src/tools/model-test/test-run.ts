@@ -19,10 +19,12 @@ export class TestRun {
     await this.leftovers.release();
   }
 
-  /** The paragraphs of the report about the timers that no path has compared. */
-  describeTimers(hasStop: boolean): string[] {
+  /** Ends the leftovers, and returns the paragraphs of the report about the timers that no path has compared. */
+  async finish(hasStop: boolean): Promise<string[]> {
     const unawaited = [...this.ownTimers.uncovered].map((text) => `No path waits for ${text}.`);
-    return [...unawaited, this.work.describeTimer(), this.leftovers.describe(hasStop)];
+    const timers = [...unawaited, this.work.describeTimer(), this.leftovers.describe(hasStop)];
+    await this.leftovers.release();
+    return [...timers, this.leftovers.describeErrors()];
   }
 
   /**

@@ -11,6 +11,7 @@ import {
 import { guardText } from '../../core/runtime/introspection/labels.ts';
 import { listOf } from '../../core/runtime/introspection/machines.ts';
 import { asObject } from '../../core/util/containers.ts';
+import { messageOf } from '../../core/util/format.ts';
 import { ACTIONS, ROUTE, reportingChildOf } from '../../core/xstate/events.ts';
 import { detectInvocationKind } from '../../core/xstate/invocation-kind.ts';
 import { activeStates, outlineOf, setupOf, statesOf } from '../../core/xstate/outline.ts';
@@ -37,6 +38,9 @@ const MAX_CHAIN = 3;
 /** Ends a loop of eventless transitions that the assumed guards never leave. */
 const MAX_MICROSTEPS = 100;
 
+/** By the `toState` of a chart's model, the first error that a missing context does not explain. */
+export const targetErrors = new WeakMap<object, string>();
+
 /** The model of the chart. Examples are left out, because they might contradict the assumed guards. */
 export function chartModelOf({
   machine,
@@ -58,7 +62,8 @@ export function chartModelOf({
         trackMissing(missing, () => toState!({ ...state, context: watchFields({}, () => '') })) &&
         missing.size === 0
       );
-    } catch {
+    } catch (error) {
+      if (missing.size === 0) targetErrors.getOrInsert(isTarget, messageOf(error));
       return false;
     }
   };

@@ -6,7 +6,7 @@ import type {
   SnapshotFrom,
 } from 'xstate';
 import { durationText, eventText } from '../../core/runtime/introspection/labels.ts';
-import { truncated } from '../../core/util/format.ts';
+import { messageOf, truncated } from '../../core/util/format.ts';
 import {
   childEventType,
   decodeEvent,
@@ -299,7 +299,9 @@ export function dataText(value: unknown, most = 200): string {
   };
   try {
     return truncated(JSON.stringify(value, replace) ?? 'undefined', most);
-  } catch {
-    return '…'; // for example an element of a page
+  } catch (error) {
+    // An element of a page has cycles. A getter or a `toJSON` of the user may throw anything.
+    const message = messageOf(error);
+    return /circular|cyclic/.test(message) ? '…' : truncated(`(unprintable: ${message})`, most);
   }
 }

@@ -5,6 +5,7 @@ import { counted, formatNumber } from '../../core/util/format.ts';
 import { childEventType, decodeEvent } from '../../core/xstate/events.ts';
 import { activeStates, type ChartState, type ChartTransition, statesOf } from '../../core/xstate/outline.ts';
 import { formatKey } from '../util/javascript.ts';
+import { targetErrors } from './chart-runner.ts';
 import { listChildren } from './children.ts';
 import { findExamples, hasResult, isHandledIn } from './events.ts';
 import { type Exploration, listTargets } from './exploration.ts';
@@ -52,6 +53,8 @@ export function findGaps({ real, chart, mutated, isComplete }: Exploration): Gap
   const isWanted = (kind: GoalKind, name: string) =>
     !model.toState && (!model.fromState || chart?.goals.has(kind, name));
   const isLost = model.toState !== undefined && searches.every((search) => listTargets(search).length === 0);
+  const error = chart?.model.toState && targetErrors.get(chart.model.toState);
+  const thrown = error ? `; on a state of the chart, it throws: ${error}` : '';
   const states = statesOf(model.machine)
     .filter((node) => canRest(node) && !isReached(node) && isWanted('rest', stateName(node)))
     .map(stateName);
@@ -74,7 +77,7 @@ export function findGaps({ real, chart, mutated, isComplete }: Exploration): Gap
       ...listUnhandled(searches),
       ...listDeadEnds(searches, model),
       ...listUnknownResults(real),
-      ...(isLost ? ['no path reaches a state for which `toState` is true'] : []),
+      ...(isLost ? [`no path reaches a state for which \`toState\` is true${thrown}`] : []),
     ],
     cutOff,
     lastCutOff: isCut ? (chart === null ? cutOff!.text : chartText) : null,

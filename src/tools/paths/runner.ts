@@ -1,5 +1,6 @@
 import type { AnyEventObject, AnyMachineSnapshot, AnyStateMachine } from 'xstate';
 import { checkXStateVersion } from '../../core/runtime/introspection/machines.ts';
+import { asObject } from '../../core/util/containers.ts';
 import { messageOf } from '../../core/util/format.ts';
 import { snapshotOf } from '../../core/xstate/actors.ts';
 import { endedChildOf } from '../../core/xstate/events.ts';
@@ -222,8 +223,10 @@ function readsInput({ config }: AnyStateMachine, attempt: (trigger: Trigger) => 
     const describe = (field: string | null) => (field === 'input' || field === null ? MISSING_INPUT : field);
     try {
       config.context(watchFields({ spawn() {} } as never, describe));
-    } catch {
-      // The real start reports its own errors.
+    } catch (error) {
+      // The factory may fail on the missing arguments, or on the result of this `spawn`. A real start reports its own error.
+      const isExplained = missing.size > 0 || asObject(error).name === 'TypeError' || 'cause' in outcome;
+      if (!isExplained) throw error;
     }
   });
   return missing.has(MISSING_INPUT);

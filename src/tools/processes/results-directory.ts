@@ -12,7 +12,7 @@ import {
 import { join } from 'node:path';
 import { fromJson } from '../../../machines/util/parse-json.ts';
 import { makeDirectory } from '../../core/platform/make-directory.ts';
-import { counted, shortened } from '../../core/util/format.ts';
+import { counted, messageOf, shortened } from '../../core/util/format.ts';
 import { writing } from '../../core/util/usage.ts';
 import type { HistoryEvent } from '../histories/index.ts';
 import { htmlDocument } from '../html/document.ts';
@@ -171,8 +171,10 @@ function describe(file: string) {
       ),
       command: String(runs[0]?.command ?? ''),
     };
-  } catch {
+  } catch (error) {
+    // Another program may have written the file, so it can have any shape.
     const lines = ['The run has not ended, or its results.json cannot be read'];
+    if (existsSync(file)) lines.push(messageOf(error));
     return { kind: 'fair', verdict: 'no result', workload: '', lines, command: '' };
   }
 }

@@ -5,9 +5,12 @@ import { type Cause, NodeActor, type NodeStep } from '../../core/maelstrom/proto
 import { adviseOnDeterminism } from '../../core/maelstrom/protocol/real-calls.ts';
 import { withoutConsole } from '../../core/platform/virtual-globals.ts';
 import { stateText } from '../../core/runtime/plain-data.ts';
+import { messageOf } from '../../core/util/format.ts';
 import { haveSameParts } from '../search/parts.ts';
 
 type Recorded = { readonly cause: Cause; readonly step: NodeStep; readonly number: number };
+/** A step whose repetition has another result. `thrown` is a sentence about its error. */
+type Differing = Recorded & { readonly thrown?: string };
 
 /** Limits the memory of a long run, because a step keeps its snapshots. */
 const MAX_RECORDED_STEPS = 5000;
@@ -47,30 +50,31 @@ export class DeterminismChecker {
       if (differing === undefined) continue;
       const { before, snapshot, event, machine } = differing.step.transitions[0] ?? {};
       const state = stateText(((before ?? snapshot) as { value?: string })?.value ?? {}) || machine?.id;
-      const upToThere = steps.slice(0, steps.indexOf(differing) + 1);
+      const upToThere = steps.filter(({ number }) => number <= differing.number);
       const isOurs = isAcceleratorWrong(
         (isAccelerated) => this.#findDiffering(upToThere, isAccelerated) === undefined,
       );
       const advice = adviseOnDeterminism(this.#protocol, 'move variables that change into the context');
-      return `${id}, in state "${state}" on event "${event?.type}": ${isOurs ? ACCELERATOR_DIFFERS : `${NOT_DETERMINISTIC}; ${advice}`}`;
+      return `${id}, in state "${state}" on event "${event?.type}": ${isOurs ? ACCELERATOR_DIFFERS : `${NOT_DETERMINISTIC}; ${advice}`}${differing.thrown ?? ''}`;
     }
     return null;
   }
 
-  #findDiffering(steps: readonly Recorded[], isAccelerated: boolean): Recorded | undefined {
+  #findDiffering(steps: readonly Recorded[], isAccelerated: boolean): Differing | undefined {
     const actor = new NodeActor(this.#protocol, { isStrict: true, isAccelerated });
     const matched = new Map<object, object>();
-    return withoutConsole(() => steps.find((one) => !repeats(actor, one, matched)));
-  }
-}
-
-function repeats(actor: NodeActor, { cause, step }: Recorded, matched: Map<object, object>): boolean {
-  const readings = step.readings.values();
-  try {
-    const again = actor.step(cause, () => readings.next().value ?? 0);
-    return haveSameParts(resultOf(step), resultOf(again), matched);
-  } catch {
-    return false;
+    return withoutConsole(() => {
+      for (const one of steps) {
+        const readings = one.step.readings.values();
+        try {
+          const again = actor.step(one.cause, () => readings.next().value ?? 0);
+          if (!haveSameParts(resultOf(one.step), resultOf(again), matched)) return one;
+        } catch (error) {
+          return { ...one, thrown: `. The repeated step has thrown: ${messageOf(error)}` };
+        }
+      }
+      return undefined;
+    });
   }
 }
 

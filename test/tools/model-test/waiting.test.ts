@@ -116,6 +116,14 @@ describe("the implementation's own timers", () => {
     expect(tidy.report).not.toMatch('pending');
   });
 
+  it('are mentioned if they throw after the last path', async () => {
+    const fail = () => {
+      throw new Error('the lamp is gone');
+    };
+    const { report } = await testLamp(() => {}, { stop: () => void setTimeout(fail, 500) });
+    expect(report).toContain('has thrown, which is no failure: the lamp is gone');
+  });
+
   it('all fire during a long wait, each after the promises of the one before', async () => {
     let [ticks, settled] = [0, 0];
     const tick = async () => {

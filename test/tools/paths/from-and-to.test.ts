@@ -110,3 +110,15 @@ it('refuses a `toState` that reads a clock', () => {
     'toState reads a clock',
   );
 });
+
+it('reports what `toState` throws on a state that only the chart reaches', () => {
+  const machine = createMachine({
+    initial: 'locked',
+    states: { locked: { on: { open: { guard: () => false, target: 'open' } } }, open: {} },
+  });
+  const toState = ({ value }: { value: unknown }) => {
+    if (value === 'open') throw new Error('no such door');
+    return false;
+  };
+  expect(pathsOf({ machine, toState }).report).toContain('on a state of the chart, it throws: no such door');
+});

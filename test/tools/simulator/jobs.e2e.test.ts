@@ -227,6 +227,14 @@ describe('actorum sim --jobs', () => {
     await expect(refused).rejects.toThrow(/process ended before its first run/);
   });
 
+  it('does not take an error of its own worker for the end of a process', async () => {
+    const failed = run(
+      ['--test-count', '3', '--jobs', '2', '--time-limit', '1'],
+      running('export default () => { throw new TypeError("a bug of the worker"); }'),
+    );
+    await expect(failed).rejects.toThrow('a bug of the worker');
+  });
+
   it('starts no process for one run, or for one job', async () => {
     const openPool = vi.fn(built);
     await run(['--seed', '1', '--time-limit', '1', '--jobs', '4'], openPool);

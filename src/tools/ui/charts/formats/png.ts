@@ -6,7 +6,8 @@ import { withFittedSpans } from '../draw/svg.ts';
 /** The drawing as pixels, in light mode, and large enough for screens with a high resolution. */
 export async function pngOf(chart: ChartModel): Promise<Uint8Array> {
   const svg = withFittedSpans(await drawModel(chart));
-  const { Resvg } = await import('@resvg/resvg-js').catch(() => {
+  const { Resvg } = await import('@resvg/resvg-js').catch((error) => {
+    if (!String(error.code).endsWith('MODULE_NOT_FOUND')) throw error;
     throw new UsageError(
       '--format png needs the package @resvg/resvg-js',
       'try: npm install @resvg/resvg-js',

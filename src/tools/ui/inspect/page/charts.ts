@@ -53,10 +53,10 @@ export function drawingOf(chart: string, definition: string | undefined): Drawin
   drawings.set(key, null);
   if (definition !== undefined) {
     unfinished.add(definition);
-    // A definition that XState refuses has no drawing. The page still lists the states of its actors.
+    // A definition that XState refuses, with a plain Error, has no drawing. The page still lists the states of its actors.
     Promise.resolve()
       .then(() => globalThis.drawDefinition?.(chart, definition))
-      .catch(() => undefined)
+      .catch((error) => (error.name === 'Error' ? undefined : Promise.reject(error)))
       .then((svg) => svg === undefined || keep(svg))
       .finally(() => {
         unfinished.delete(definition);

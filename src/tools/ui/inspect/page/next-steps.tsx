@@ -26,10 +26,13 @@ const TINTS: { readonly [status in PropertyStatus['status']]: string } = {
 
 const EMPTY: NextSteps = { at: 0, enabled: [], properties: [], problems: [] };
 
-function ask(query: string): Promise<NextSteps> {
-  return fetch(`steps?${query}`, { method: 'POST' })
-    .then(async (response) => fromJson(await response.text()) as NextSteps)
-    .catch(() => ({ ...EMPTY, problems: ['The command that served this page has ended.'] }));
+async function ask(query: string): Promise<NextSteps> {
+  // `fetch` reports a lost connection with a TypeError.
+  const text = await fetch(`steps?${query}`, { method: 'POST' })
+    .then((response) => (response.ok ? response.text() : null))
+    .catch((error) => (error instanceof TypeError ? null : Promise.reject(error)));
+  if (text === null) return { ...EMPTY, problems: ['The command that served this page has ended.'] };
+  return fromJson(text) as NextSteps;
 }
 
 /** The event, and its result if it has several, as a read of `seq-kv` does. */
