@@ -1,5 +1,6 @@
 import { isObject } from '../../core/util/containers.ts';
 import { counted } from '../../core/util/format.ts';
+import type { AnyModel } from '../paths/model.ts';
 import { copyData } from './copy.ts';
 import { describeDifference, findDifference, show } from './difference.ts';
 import { pairUp } from './pairing.ts';
@@ -18,8 +19,6 @@ type Call = PromiseWithResolvers<unknown> & {
   readonly isOptional: boolean;
 };
 
-type Outputs = { readonly [actor: string]: readonly unknown[] };
-
 /** The calls that an implementation makes to its stubs on one path, and the calls of the machine that they stand for. */
 export class Calls {
   /** The errors with which the path has ended calls. */
@@ -28,9 +27,9 @@ export class Calls {
   #unmatched: Call[] = [];
   /** By the actor and the number of the machine's call. */
   readonly #open = new Map<string, Call>();
-  readonly #outputs: Outputs;
+  readonly #outputs: NonNullable<AnyModel['outputs']>;
 
-  constructor(outputs: Outputs = {}) {
+  constructor(outputs: AnyModel['outputs'] = {}) {
     this.#outputs = outputs;
   }
 

@@ -4,7 +4,7 @@ import { asObject } from '../../core/util/containers.ts';
 import { counted, messageOf } from '../../core/util/format.ts';
 import { findExamples, SIMULATED_FAILURE } from '../paths/events.ts';
 import { toSource } from './source.ts';
-import { type ModelStep, type Subject, TestPath } from './test-path.ts';
+import { type Ending, type ModelStep, type Subject, TestPath } from './test-path.ts';
 
 /** The option `steps`: how a failure prints it, and how a test takes it. */
 
@@ -14,12 +14,7 @@ import { type ModelStep, type Subject, TestPath } from './test-path.ts';
  */
 export type ExampleStep =
   | { readonly kind: 'input' | 'event'; readonly example: number }
-  | {
-      readonly kind: 'result' | 'failure';
-      readonly actor: string;
-      readonly call?: number;
-      readonly example: number;
-    };
+  | ({ readonly kind: 'result' | 'failure'; readonly example: number } & Ending);
 
 export type GivenStep<M extends AnyStateMachine = AnyStateMachine> = ModelStep<M> | ExampleStep;
 

@@ -10,12 +10,12 @@ import type { SearchModel } from '../paths/model.ts';
 import { listOwn, pendingOf } from '../paths/pending.ts';
 import { toRestartInput } from '../paths/protocol-model.ts';
 import { isOpen, listSendable } from '../paths/runner.ts';
-import { type AnyOutcome, CallLog, concatOutcomes, stayIn, toOutcome } from '../paths/steps.ts';
+import { type AnyOutcome, type Call, CallLog, concatOutcomes, stayIn, toOutcome } from '../paths/steps.ts';
 import { ImpossibleStep, type Stepper, TimedVisit } from '../paths/timed-visit.ts';
 import type { Visit } from '../paths/visit.ts';
 
 /** The call that a step ends. */
-type Ending = {
+export type Ending = {
   /** The name of the actor in `setup`, or else its id. */
   readonly actor: string;
   /** The index among the calls of this actor, from 0. Default: the oldest running call, or else the latest abandoned one. */
@@ -39,7 +39,7 @@ export type ModelStep<M extends AnyStateMachine = AnyStateMachine> = {
 );
 
 /** A call of an actor that has not ended. A late one is a promise that the machine has abandoned. */
-export type OpenCall = Required<Ending> & { readonly child: Child; readonly isLate: boolean };
+export type OpenCall = Call & { readonly child: Child };
 
 /** A call that a step has started. */
 export type StartedCall = AnyOutcome['started'][number] & {

@@ -69,9 +69,7 @@ function descend(branch: Map<unknown, unknown>, part: unknown): Map<unknown, unk
 
 /** Each topic under each condition. */
 export function combine(topics: readonly Topic[], conditions: readonly Condition[]): GoalId[] {
-  const goals: GoalId[] = [];
-  for (const topic of topics) for (const condition of conditions) goals.push([topic, condition]);
-  return goals;
+  return topics.flatMap((topic) => conditions.map((condition): GoalId => [topic, condition]));
 }
 
 /** Each leaf that the step enters. A history state or an eventless transition may choose among several. */

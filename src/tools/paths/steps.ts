@@ -17,7 +17,7 @@ import { listRunningTimers, schedule } from './schedule.ts';
 import type { Visit } from './visit.ts';
 
 /** The call of an invoked or spawned actor that a step belongs to. */
-type Call = {
+export type Call = {
   /** The name of the actor in `setup`, or else its id. */
   readonly actor: string;
   /** The index among the calls of this actor on the path, from 0. */
