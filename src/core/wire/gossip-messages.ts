@@ -2,7 +2,7 @@ import { MAX_TIMESTAMP_SECONDS } from '../../../machines/clocks/wall.ts';
 import type { GossipType, MessageOf } from '../../../machines/gossip/messages.ts';
 import { MAX_COUNT } from '../../../machines/register/owner.ts';
 import { type FieldChecks, listOf, optional, toShapes } from './field-checks.ts';
-import { isCount, isFields, isFlag, isListOf, isOptionalCount, isStorable } from './values.ts';
+import { isCount, isFields, isFlag, isListOf, isOptionalCount, isStorable, isTuple } from './values.ts';
 
 /**
  * The shape of the items that nodes of the conflict store send to each other. It is checked by hand, for the reasons
@@ -150,8 +150,4 @@ function isDigest(value: unknown): boolean {
 /** An id consists of a letter for the kind of item, and the canonical text of its key. */
 function isId(value: unknown): value is string {
   return typeof value === 'string' && value.length > 1 && 'lv'.includes(value.charAt(0));
-}
-
-function isTuple(value: unknown, length: number): value is readonly unknown[] {
-  return Array.isArray(value) && value.length === length;
 }

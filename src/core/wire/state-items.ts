@@ -1,6 +1,6 @@
 import * as v from 'valibot';
 import { isKeyItem, isKeyPage } from './key-shapes.ts';
-import { isCount, isListOf, isStorable } from './values.ts';
+import { isCount, isListOf, isStorable, isTuple } from './values.ts';
 
 /** Checks the items whose names begin with a prefix. */
 export type ItemValidator = readonly [prefix: string, isValid: (item: unknown, name: string) => boolean];
@@ -35,7 +35,7 @@ export function shapeOf(prefix: string, schema: v.GenericSchema): ItemValidator 
 
 /** Whether this is an index and a value. The value may use all levels, although the pair adds one. */
 export function isIndexedValue(item: unknown): boolean {
-  return isPair(item) && isCount(item[0]) && isStorable(item[1]);
+  return isTuple(item, 2) && isCount(item[0]) && isStorable(item[1]);
 }
 
 /**
@@ -43,7 +43,7 @@ export function isIndexedValue(item: unknown): boolean {
  * its disk before it uses them, so a malformed one would end the node at every start.
  */
 export function isStateItem(value: unknown, shapes: readonly ItemValidator[]): boolean {
-  if (!isPair(value)) return false;
+  if (!isTuple(value, 2)) return false;
   const [name, item] = value;
   if (typeof name !== 'string') return false;
   return findItemShape(name, shapes)?.[1](item, name) ?? false;
@@ -54,14 +54,10 @@ export function findItemShape(name: string, shapes: readonly ItemValidator[]): I
   return name.startsWith(ORIGIN_ITEM[0]) ? ORIGIN_ITEM : shapes.find(([prefix]) => name.startsWith(prefix));
 }
 
-function isPair(value: unknown): value is readonly [unknown, unknown] {
-  return Array.isArray(value) && value.length === 2;
-}
-
 /** The shapes of the pages of a table, and of their index. */
 export function shapesOfPages(table: string): ItemValidator[] {
   return [
-    [`${table}/`, (item, name) => isPair(item) && isKeyPage(item[1], name.slice(table.length + 1))],
+    [`${table}/`, (item, name) => isTuple(item, 2) && isKeyPage(item[1], name.slice(table.length + 1))],
     shapeOf(`${table}-index/`, v.tuple([v.array(v.string()), v.array(count)])),
   ];
 }

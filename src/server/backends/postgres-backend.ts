@@ -5,25 +5,17 @@ import { addBackupRoutes } from '../routes/backup-routes.ts';
 import { addActorMetrics, addFormatMetrics, addPeerMetrics, createMetricHelpers } from '../routes/metrics.ts';
 import { backupStore } from '../stores/postgres/backup.ts';
 import type { Database } from '../stores/postgres/database.ts';
-import { describeHealth } from '../stores/postgres/health.ts';
-import type { OldTransactions } from '../stores/postgres/old-transactions.ts';
+import { describeHealth, type HealthSources } from '../stores/postgres/health.ts';
 import { asUnavailable, openReads } from '../stores/postgres/reads.ts';
-import type { Router } from '../stores/postgres/router.ts';
 import { PARTITIONS } from '../stores/postgres/rows.ts';
 import { StepStreams } from '../stores/postgres/streams.ts';
-import type { Topology, Worker } from '../stores/postgres/worker.ts';
+import type { Topology } from '../stores/postgres/worker.ts';
 import { HttpError, unavailable } from '../util/http-error.ts';
 
 /** The parts of a started worker. */
 export type WorkerParts = Parameters<typeof openReads>[2] &
-  Pick<Parameters<typeof addActorMetrics>[1], 'notices' | 'measurements'> & {
-    readonly id: string;
-    readonly process: string;
-    readonly database: Database;
-    readonly worker: Worker;
-    readonly router: Router;
-    readonly oldTransactions: OldTransactions;
-  };
+  Pick<Parameters<typeof addActorMetrics>[1], 'notices' | 'measurements'> &
+  HealthSources & { readonly database: Database };
 
 /** The routes and metrics of a worker. */
 export function postgresBackend(parts: WorkerParts): OpenBackend {

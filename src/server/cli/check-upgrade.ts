@@ -142,10 +142,8 @@ class Check {
   /** Call this before `take`. */
   takeMessages(page: readonly OutboxMessage[]): void {
     for (const message of page) {
-      const known = this.#forChildren.get(message.to);
       if (message.child === undefined) this.#checkMessage(message, null);
-      else if (known === undefined) this.#forChildren.set(message.to, [message]);
-      else known.push(message);
+      else this.#forChildren.getOrInsert(message.to, []).push(message);
     }
   }
 

@@ -4,10 +4,10 @@ import { canonical, fromJson, type Json, parseJson } from '../../../machines/uti
 import { randomBits } from '../../client/platform.ts';
 import { RICH_JSON } from '../../client/wire/rich-json.ts';
 import { messageOf } from '../../core/util/index.ts';
+import type { Register } from '../wire/register-view.ts';
 import { Refused, request, requestWithStatus } from './api.ts';
 import { nowMs } from './clock.ts';
 import { encoded } from './places.ts';
-import type { Register } from './responses.ts';
 
 /**
  * The requests that change data. Each press of a button is a new request. One whose outcome is unknown stays in a list,

@@ -1,6 +1,7 @@
 import { type Dispatch, type StateUpdater, useLayoutEffect, useMemo, useState } from 'preact/hooks';
 import { counted, formatNumber } from '../../core/util/index.ts';
 import { Drawing, drawingOf, tint, Zoom } from '../../tools/ui/inspect/page/index.ts';
+import type { Register } from '../wire/register-view.ts';
 import { useResponse } from './api.ts';
 import { changeKey, type SeenKey, useAction } from './changes.ts';
 import { localTimeText, nowMs, spanText } from './clock.ts';
@@ -9,7 +10,6 @@ import { JsonForm } from './forms.tsx';
 import { KeyLink } from './keys.tsx';
 import { ActionProblem, ChangeButton, Name, Problem, Sheet, TrimmedLink } from './parts.tsx';
 import { encoded, keyLink } from './places.ts';
-import type { Register } from './responses.ts';
 
 const SHOWN_CHARACTERS = 2000;
 const SHOWN_KEYS = 20;

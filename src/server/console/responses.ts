@@ -1,6 +1,7 @@
 import type { Json } from '../../../machines/util/index.ts';
 import type { SentCause, SentExplanation, SentSnapshot } from '../../client/snapshots.ts';
 import type { CountGroup } from '../../client/wire/actor-lists.ts';
+import type { Members } from '../../core/replica/index.ts';
 import type { StateValue } from '../../core/trace/index.ts';
 
 /** The responses of a node, as docs/http.md describes them. Times are in milliseconds since 1970. */
@@ -49,29 +50,12 @@ export type ActorResponse = Snapshot &
     }[];
   };
 
-export type RaftMembers = {
-  readonly leader: string | null;
-  readonly voters: readonly string[];
-  readonly learners: readonly string[];
-  readonly match?: { readonly [node: string]: number };
-  readonly unreachable?: readonly string[];
-};
+export type RaftMembers = Pick<Members, 'leader' | 'voters' | 'learners' | 'unreachable'> &
+  Partial<Pick<Members, 'match'>>;
 
 /** `store` is left out by the Raft store, and only the conflict store has a `mode`. */
 export type Health = {
   readonly node: string;
   readonly store?: 'postgres' | 'conflict';
   readonly mode?: string;
-};
-
-export type Register = {
-  readonly chart: string;
-  readonly state: string;
-  readonly versions: readonly ({ readonly value: Json } & (
-    | { readonly index: number }
-    | { readonly ts: number }
-    | { readonly vector: { readonly [actor: string]: number } }
-  ))[];
-  readonly context?: string;
-  readonly lease?: string;
 };

@@ -34,7 +34,7 @@ export type EventSink = Pick<ChangeSink, 'expiry'> & {
   destroy(): unknown;
 };
 
-type Options = {
+export type StreamOptions = {
   readonly timers: Timers;
   /** The size of the in-memory buffer of recent changes, from which slow or reconnecting clients catch up. */
   readonly historyBytes: number;
@@ -100,7 +100,7 @@ export class ChangeStreams {
   readonly #subscription: Subscription;
   #size = 0;
 
-  constructor(node: ChangeSource, options: Options) {
+  constructor(node: ChangeSource, options: StreamOptions) {
     this.#node = node;
     this.#history = new ChangeHistory(node.status().revision, options.historyBytes);
     this.#subscription = node.actors.changes.subscribe((change) => {

@@ -8,11 +8,11 @@ import type {
 import type { Registry } from 'prom-client';
 import { ERROR } from '../../../machines/error-codes.ts';
 import type { Rights } from '../../core/platform/index.ts';
-import type { Timers } from '../../core/runtime/index.ts';
 import type { ActorService } from '../actors/actor-service.ts';
 import { HttpError } from '../util/http-error.ts';
 import type { AuditEntry } from './audit-log.ts';
 import type { Ask, Question } from './authorization.ts';
+import type { StreamOptions } from './change-streams.ts';
 import type { OpenResponses } from './open-responses.ts';
 import type { RouteOperations } from './route-schemas.ts';
 
@@ -74,12 +74,7 @@ export type Backend = {
   closeStreams(): void;
 };
 
-export type OpenBackend = (streams: {
-  readonly timers: Timers;
-  /** The size of the in-memory buffer of actors' recent changes, from which their streams resume. */
-  readonly historyBytes: number;
-  readonly keepAliveMs: number;
-}) => Backend;
+export type OpenBackend = (streams: StreamOptions) => Backend;
 
 export type Method = 'GET' | 'PUT' | 'POST' | 'DELETE';
 

@@ -26,8 +26,9 @@ import {
   partlyUnavailable,
   unavailable,
 } from '../util/http-error.ts';
+import type { Register } from '../wire/register-view.ts';
 import { awaitSession, parseStamp, whenDurable } from './conflict-sessions.ts';
-import { addRegisterRoute, type Register } from './register-route.ts';
+import { addRegisterRoute } from './register-route.ts';
 
 /** The `/kv` routes of the leaderless conflict store. Each node serves them from its local state. */
 

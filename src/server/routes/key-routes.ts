@@ -48,6 +48,7 @@ import {
   preconditionFailed,
 } from '../util/http-error.ts';
 import type { ClientOperation, KeyWriteOperation } from '../wire/operations.ts';
+import type { Register } from '../wire/register-view.ts';
 import { admitLease, discloseLease } from './lease-routes.ts';
 import {
   awaitReadable,
@@ -57,7 +58,7 @@ import {
   isBeyondLog,
   readInSlices,
 } from './raft-requests.ts';
-import { addRegisterRoute, type Register } from './register-route.ts';
+import { addRegisterRoute } from './register-route.ts';
 import { deletePrefix } from './transaction-routes.ts';
 
 /** The `/kv` routes of the Raft store, which read, write, list and watch keys. */

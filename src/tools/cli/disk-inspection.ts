@@ -166,9 +166,7 @@ function verifyTable<V>(
 }
 
 function listTermStarts(entries: readonly Entry[], baseIndex: number): Inspection['terms'] {
-  const terms: { term: number; from: number }[] = [];
-  for (const [i, { term }] of entries.entries()) {
-    if (terms.at(-1)?.term !== term) terms.push({ term, from: baseIndex + 1 + i });
-  }
-  return terms;
+  return entries.flatMap(({ term }, i) =>
+    entries[i - 1]?.term === term ? [] : { term, from: baseIndex + 1 + i },
+  );
 }

@@ -37,8 +37,7 @@ import {
 } from '../workloads/verdict.ts';
 import { headlineText } from '../workloads/workload.ts';
 import { type Observers, openObservers } from './observers.ts';
-import type { SignalSource } from './terminal.ts';
-import { style, warnAs } from './terminal.ts';
+import { type SignalSource, style, warnAs } from './terminal.ts';
 import { readArguments, readOptions, type TestOptions } from './test-options.ts';
 
 /** What the command needs of its process. */

@@ -1,4 +1,5 @@
 import type { RaftContext } from '../../../machines/raft/context.ts';
+import type { MembershipChange } from '../../core/replica/membership-changes.ts';
 import type { Prng } from '../../core/util/prng.ts';
 import type { Assumption, NodeFailures } from './assumptions.ts';
 import type { Send } from './sends.ts';
@@ -204,11 +205,7 @@ export type OldMessage = {
 export type DirectedLink = readonly [src: string, dest: string];
 
 /** Lists of names, as the request `change_members` has them. */
-export type MemberChange = {
-  readonly add: readonly string[];
-  readonly learners: readonly string[];
-  readonly remove: readonly string[];
-};
+export type MemberChange = Required<MembershipChange>;
 
 /** The interface of a cluster for faults. */
 export type FaultyCluster = {

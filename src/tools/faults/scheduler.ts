@@ -412,10 +412,9 @@ export class FaultScheduler {
 
   /** Whether this fault affects this node, and no other, now. */
   #isAffected(fault: Fault, { name }: FaultyNode): boolean {
-    for (const open of this.#open) {
-      if (open.fault === fault && open.nodes.length === 1 && open.nodes[0] === name) return true;
-    }
-    return false;
+    return this.#open
+      .values()
+      .some((open) => open.fault === fault && open.nodes.length === 1 && open.nodes[0] === name);
   }
 }
 

@@ -1,7 +1,6 @@
 import { isUsageError, UsageError } from '../../core/util/usage.ts';
 import { hashWith } from '../search/digest.ts';
-import type { EventOutcome, Model, Sent } from './model.ts';
-import { rename } from './model.ts';
+import { type EventOutcome, type Model, rename, type Sent } from './model.ts';
 import { enlarge, PairMap } from './tables.ts';
 
 /** Assigns an id to each distinct value, and stores its hash under each symmetry. */

@@ -6,8 +6,7 @@ import {
   formatShare,
   type Style,
 } from '../../core/util/format.ts';
-import type { Sample } from '../report/summary.ts';
-import { countsOf } from '../report/summary.ts';
+import { countsOf, type Sample } from '../report/summary.ts';
 
 /** The terminal or pipe that text is written to. */
 export type Screen = { readonly isTTY?: boolean; readonly columns?: number; write(text: string): unknown };

@@ -1,7 +1,6 @@
 import { formatNumber, shortened } from '../../core/util/format.ts';
 import { escaped } from '../html/markup.ts';
-import type { Headline } from '../workloads/workload.ts';
-import { headlineText } from '../workloads/workload.ts';
+import { type Headline, headlineText } from '../workloads/workload.ts';
 import type { ReportedRun } from './tables.ts';
 
 const MAX_LETTERS = 160;

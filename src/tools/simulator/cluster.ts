@@ -13,8 +13,7 @@ import type { FaultyCluster, FaultyNode, MemberChange, WriteOutcome } from '../f
 import { someFault } from '../faults/grammar.ts';
 import { FaultScheduler } from '../faults/scheduler.ts';
 import type { StartRefusal } from './drive.ts';
-import type { HostEnvironment } from './host.ts';
-import { type HostWatcher, SimulatedHost } from './host.ts';
+import { type HostEnvironment, type HostWatcher, SimulatedHost } from './host.ts';
 import { MembershipTracker } from './membership-tracker.ts';
 import type { Network } from './network.ts';
 import { type SimulationOptions, simulatedNodes, spareNodes } from './options.ts';

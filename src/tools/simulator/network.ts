@@ -6,8 +6,7 @@ import type { OldMessage } from '../faults/fault.ts';
 import { deliveriesOf, Links } from '../faults/links.ts';
 import { Tally } from '../util/tally.ts';
 import type { Schedule } from './schedule.ts';
-import type { Trace } from './trace.ts';
-import { lineOf, type NetworkBody, Packet, type TracedMessage } from './trace.ts';
+import { lineOf, type NetworkBody, Packet, type Trace, type TracedMessage } from './trace.ts';
 
 /** Receives a message as a line, as from a pipe. */
 export type Deliver = (line: string) => void;

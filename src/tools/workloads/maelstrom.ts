@@ -1,9 +1,8 @@
 import { ERROR, isDefinite } from '../../../machines/error-codes.ts';
 import { counted, formatNumber } from '../../core/util/format.ts';
 import { UsageError } from '../../core/util/usage.ts';
-import type { CheckResult, HistoryEvent, Json } from '../histories/index.ts';
+import { type CheckResult, type HistoryEvent, type Json, operations } from '../histories/index.ts';
 import { canonicalJson } from '../histories/json.ts';
-import { operations } from '../histories/operations.ts';
 import type { ReplyBody } from './replies.ts';
 import type {
   Call,

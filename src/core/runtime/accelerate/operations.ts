@@ -1,6 +1,5 @@
 import { ACTIONS } from '../../xstate/events.ts';
-import type { UserFunction } from '../../xstate/layout.ts';
-import { isBuiltIn } from '../../xstate/layout.ts';
+import { isBuiltIn, type UserFunction } from '../../xstate/layout.ts';
 
 /** The accelerator throws this error if a machine uses an XState feature that it cannot replay exactly. */
 export class CannotAccelerate extends Error {

@@ -153,9 +153,8 @@ export class Invocations {
     const counts = new Map(this.#sources.values().map(({ name }) => [name, { running: 0, waiting: 0 }]));
     for (const { open } of this.#actors.values()) {
       for (const { source, phase } of open.values()) {
-        const count = counts.get(source.name) ?? { running: 0, waiting: 0 };
+        const count = counts.getOrInsert(source.name, { running: 0, waiting: 0 });
         if (phase !== 'ended') count[phase === 'running' ? 'running' : 'waiting'] += 1;
-        counts.set(source.name, count);
       }
     }
     return counts;

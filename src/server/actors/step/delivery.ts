@@ -1,11 +1,10 @@
 import type { AnyEventObject } from 'xstate';
 import { END_EVENT_TYPES, FAILURE_EVENT_TYPES, STAND_INS } from '../../../core/xstate/events.ts';
-import { isRunning } from '../../../core/xstate/index.ts';
 import type { OutboxMessage } from '../../wire/actor-changes.ts';
 import { knowsEvent } from '../model/actor-types.ts';
 import { MAX_EVENT_PARTS } from '../model/capture.ts';
 import { describeError } from '../model/values.ts';
-import { machineOf } from '../model/xstate.ts';
+import { isRunning, machineOf } from '../model/xstate.ts';
 import { type Cause, eventTextOf } from './cause.ts';
 import type { LiveActor } from './live-actor.ts';
 import { MAX_REASON_LENGTH } from './refusals.ts';

@@ -1,9 +1,8 @@
 import type { AnyActorLogic, AnyStateMachine } from 'xstate';
 import type { Json } from '../../../../machines/util/index.ts';
-import { type ChartState, statesOf } from '../../../core/xstate/index.ts';
 import { describeSpawns, describeState, statePathOf } from '../model/declarations.ts';
 import type { ChildRecord, Declaration } from '../model/record.ts';
-import { listSpawns } from '../model/xstate.ts';
+import { type ChartState, listSpawns, statesOf } from '../model/xstate.ts';
 import { type DeclarationChange, matchDeclarations } from './matching.ts';
 
 /** This file has helpers for loading a stored actor after a deploy has changed its machine. */

@@ -45,7 +45,7 @@ export type WorkersHealth = {
   readonly warnings: readonly string[];
 };
 
-type Sources = {
+export type HealthSources = {
   readonly id: string;
   /** The unique name of this worker's process. */
   readonly process: string;
@@ -75,7 +75,7 @@ const STATUS = `
       from $schema.sessions s where ended_at is null) as sessions`;
 
 /** Builds the response of `GET /status`: the health of all workers and of the database, as this worker sees it. */
-export async function describeHealth(sources: Sources): Promise<WorkersHealth> {
+export async function describeHealth(sources: HealthSources): Promise<WorkersHealth> {
   const { id, process, worker, router, oldTransactions } = sources;
   const common = { store: 'postgres', node: id, partitions: PARTITIONS } as const;
   let row: Row;

@@ -31,8 +31,6 @@ type BootstrapDependencies = {
  */
 export class Bootstrap {
   readonly #deps: BootstrapDependencies;
-  readonly #replica: RaftReplica;
-  readonly #health: HealthMonitor;
   /** The monotonic times between which this node may bootstrap a cluster. */
   readonly #allowedFromMs: number;
   #allowedUntilMs: number;
@@ -40,8 +38,6 @@ export class Bootstrap {
 
   constructor(deps: BootstrapDependencies) {
     this.#deps = deps;
-    this.#replica = deps.replica;
-    this.#health = deps.health;
     this.#allowedFromMs = monotonicMs() + (deps.listeningMs ?? 0);
     this.#allowedUntilMs = deps.isManualInit ? Number.NEGATIVE_INFINITY : Number.POSITIVE_INFINITY;
   }
@@ -69,7 +65,7 @@ export class Bootstrap {
    */
   get obstacle(): string | null {
     const { id, transport } = this.#deps;
-    const { peers, membership, snapshots } = this.#replica.raft.snapshot.context;
+    const { peers, membership, snapshots } = this.#deps.replica.raft.snapshot.context;
     if (this.#hasLog || snapshots.incoming !== null || membership.voters.length === 0) return null;
     const survivors = transport.peers().filter((peer) => peer.hasCluster && !peers.includes(peer.id));
     return survivors.length === 0 ? null : describeSurvivors(id, survivors.map((peer) => peer.id).toSorted());
@@ -82,10 +78,10 @@ export class Bootstrap {
    *   earlier cluster has connected
    */
   async init(): Promise<boolean> {
-    const { peers, membership } = this.#replica.raft.snapshot.context;
+    const { peers, membership } = this.#deps.replica.raft.snapshot.context;
     const exists = () =>
-      this.#hasLog || membership.voters.length === 0 || peers.some((peer) => this.#health.hasLog(peer));
-    const silent = () => peers.filter((peer) => this.#health.hasLog(peer) === null);
+      this.#hasLog || membership.voters.length === 0 || peers.some((peer) => this.#deps.health.hasLog(peer));
+    const silent = () => peers.filter((peer) => this.#deps.health.hasLog(peer) === null);
     await pollUntil(() => exists() || this.obstacle !== null || silent().length === 0, INIT_MS);
     if (exists()) return false;
     if (this.obstacle !== null) throw operationFailed({ code: ERROR.abort, text: this.obstacle });
@@ -100,7 +96,7 @@ export class Bootstrap {
   }
 
   get #hasLog(): boolean {
-    return lastIndex(this.#replica.raft.snapshot.context.log) > 0;
+    return lastIndex(this.#deps.replica.raft.snapshot.context.log) > 0;
   }
 }
 

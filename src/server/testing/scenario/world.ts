@@ -1,11 +1,10 @@
 import type { AnyEventObject, AnyMachineSnapshot } from 'xstate';
 import { fromJson } from '../../../../machines/util/index.ts';
 import { inWords, UsageError } from '../../../core/util/index.ts';
-import { type ChartState, snapshotOf, statesOf } from '../../../core/xstate/index.ts';
 import { SIMULATED_FAILURE } from '../../../tools/paths/index.ts';
 import type { ActorType } from '../../actors/model/actor-types.ts';
 import { parseDetails, parseValue, restingStateOf, splitName } from '../../actors/model/record.ts';
-import { resolveStates } from '../../actors/model/xstate.ts';
+import { type ChartState, resolveStates, snapshotOf, statesOf } from '../../actors/model/xstate.ts';
 import { LiveActor } from '../../actors/step/live-actor.ts';
 import { load } from '../../actors/step/restore.ts';
 import { step } from '../../actors/step/step.ts';

@@ -1,6 +1,5 @@
 import { compare } from '../../../../machines/clocks/version-vector.ts';
-import type { CausalLoss } from '../causality.ts';
-import { futureOf } from '../causality.ts';
+import { type CausalLoss, futureOf } from '../causality.ts';
 import type { Story } from '../story.ts';
 import type { StampedVersion, Strategy, StrategySettings } from '../strategies/strategy.ts';
 

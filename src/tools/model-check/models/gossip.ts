@@ -1,6 +1,5 @@
 import type { SnapshotFrom } from 'xstate';
-import type { VersionVector } from '../../../../machines/clocks/version-vector.ts';
-import { join } from '../../../../machines/clocks/version-vector.ts';
+import { join, type VersionVector } from '../../../../machines/clocks/version-vector.ts';
 import type { Item, PackedItem } from '../../../../machines/conflict-store/items.ts';
 import {
   type GossipEffect,

@@ -1,6 +1,5 @@
 import { inWords } from '../../../core/util/usage.ts';
-import type { Sent } from '../model.ts';
-import { createOutcome } from '../model.ts';
+import { createOutcome, type Sent } from '../model.ts';
 import type { RaftModel } from './raft.ts';
 import type { NodeEvent, RaftNode } from './raft-node.ts';
 import { describeEvent } from './raft-text.ts';

@@ -22,8 +22,7 @@ export class GoalVerdicts {
   readonly #known = new PairMap();
 
   static of(model: ProtocolModel, goal: ProtocolProperty): GoalVerdicts {
-    const ofModel = GoalVerdicts.#all.get(model) ?? new Map();
-    if (ofModel.size === 0) GoalVerdicts.#all.set(model, ofModel);
+    const ofModel = GoalVerdicts.#all.getOrInsertComputed(model, () => new Map());
     return ofModel.getOrInsertComputed(goal, () => new GoalVerdicts(model, goal));
   }
 

@@ -1,5 +1,4 @@
-import type { Field, Payload } from '../../../core/runtime/introspection/declarations.ts';
-import { findOwn } from '../../../core/runtime/introspection/declarations.ts';
+import { type Field, findOwn, type Payload } from '../../../core/runtime/introspection/declarations.ts';
 import { baseName } from '../../../core/runtime/introspection/labels.ts';
 import {
   type ChartModel,

@@ -6,8 +6,7 @@ import {
 } from '../../../../core/runtime/introspection/model.ts';
 import { parseStatePath } from '../../../../core/util/state-paths.ts';
 import { escaped, escapedAttribute, rounded as n } from '../../../html/markup.ts';
-import type { Arrow } from './arrows.ts';
-import { anyOf, dotOf } from './arrows.ts';
+import { type Arrow, anyOf, dotOf } from './arrows.ts';
 import { type BoxContent, ROLES } from './content.ts';
 import { distance, outside, type Point, type Rect } from './geometry.ts';
 import type { Scene } from './layout.ts';
