@@ -1,5 +1,7 @@
 import type { AnyEventObject } from 'xstate';
 import { formatNumber, messageOf } from '../../core/util/format.ts';
+import { endedChildOf } from '../../core/xstate/events.ts';
+import { listChildren } from './children.ts';
 import type { AnyModel } from './model.ts';
 import { createTimerEvent, pendingOf, timerOf, withTime } from './pending.ts';
 import type { Runner, Trigger } from './runner.ts';
@@ -123,7 +125,7 @@ export function retime(model: AnyModel, runner: Runner, last: Visit): Visit | nu
       if (visit !== last && isUnnoticed(visit)) continue;
       const { event, possible } = visit.via!;
       const timer = timerOf(event);
-      timed = timer === undefined ? fireDue(timed).send(event, possible) : awaitTimer(timed, timer);
+      timed = timer === undefined ? sendAfterDue(timed, event, possible) : awaitTimer(timed, timer);
       if (timed === undefined || namesOf(timed.visit) !== namesOf(visit)) return null;
     }
     return { ...fireDue(timed).visit, missing: last.missing };
@@ -133,6 +135,18 @@ export function retime(model: AnyModel, runner: Runner, last: Visit): Visit | nu
 
 function fireDue(timed: TimedVisit): TimedVisit {
   return [...timed.fireUntil(timed.nowMs)].at(-1) ?? timed;
+}
+
+/** @returns undefined if the event ends a child that a timer has stopped meanwhile */
+function sendAfterDue(
+  from: TimedVisit,
+  event: AnyEventObject,
+  possible: readonly AnyEventObject[],
+): TimedVisit | undefined {
+  const timed = fireDue(from);
+  const child = endedChildOf(event.type);
+  const isOpen = listChildren(timed.visit.state).some(({ id, isEnded }) => id === child && !isEnded);
+  return child === undefined || isOpen ? timed.send(event, possible) : undefined;
 }
 
 function awaitTimer(from: TimedVisit, id: string): TimedVisit | undefined {
