@@ -290,7 +290,7 @@ describe('the code that a page quotes', () => {
   /** Names of other programs, and of the reader's own code. */
   const FOREIGN_NAMES = [
     ...['EventSource', 'ETCD_LOCK_REV', 'STATE_ID', 'apiKey', 'paidAt', 'toObject'],
-    ...['toExpNeg', 'minE', 'maxE', 'specifiedLocale', 'getTimezoneOffset', 'localOffset'],
+    ...['toExpNeg', 'minE', 'maxE', 'specifiedLocale', 'localOffset'],
   ];
   const configs = ['package.json', 'vitest.config.ts'].map((name) => readFileSync(join(ROOT, name), 'utf8'));
   const others = [...sources].flatMap(([path, source]) =>

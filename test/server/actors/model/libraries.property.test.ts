@@ -30,10 +30,14 @@ function createCodec(entry: StoredClass): Codec {
 
 /** Returns a codec with the entry that the documentation gives for a library. */
 function readEntry(library: string): Codec {
+  return createCodec(readClass(library));
+}
+
+function readClass(library: string) {
   const page = readFileSync('docs/reference/machines.md', 'utf8');
   const [, entry] = new RegExp(`^\\| ${library} .*\\| \`(.*)\` *\\|$`, 'm').exec(page)!;
   const scope = { dayjs, DateTime, Decimal, ObjectId };
-  return createCodec(new Function(...Object.keys(scope), `return ${entry}`)(...Object.values(scope)));
+  return new Function(...Object.keys(scope), `return ${entry}`)(...Object.values(scope));
 }
 
 /** Must compile: a private constructor, and one of the type `Function`. */
@@ -159,6 +163,23 @@ describe('the documented entry', () => {
       expect((codec.decode(text) as Value[]).map(observe)).toEqual(before);
     });
     await fc.assert(property, { numRuns: 20 });
+  });
+
+  it('for dayjs reads what the entry for dayjs 1.11 has stored in Kolkata', () => {
+    const stored = [
+      [[1906545600000, -330, { locale: 'en', utc: true, x: {} }], '2030-06-01T12:00:00Z'],
+      [
+        [1906533000000, -330, { locale: 'en', utc: false, $offset: 120, x: { $timezone: 'Europe/Berlin' } }],
+        '2030-06-01T14:00:00+02:00',
+      ],
+      [
+        [1906513200000, -330, { locale: 'en', $offset: -210, x: { $localOffset: -330 } }],
+        '2030-06-01T08:30:00-03:30',
+      ],
+    ];
+    const { decode } = readClass('dayjs');
+    for (const [data, text] of stored)
+      expect([+decode(data), decode(data).format()]).toEqual([Date.UTC(2030, 5, 1, 12), text]);
   });
 
   it('for luxon keeps the zone, the locale and the calendar', async () => {
