@@ -45,7 +45,13 @@ export function changRoberts(flaw) {
     always('at most one leader', (nodes) => countIn(nodes, 'leader') <= 1),
     eventually('n3 leads', ({ n3 }, { down }) => down.length > 0 || n3.matches('leader')),
   ];
-  return protocol({ node, ...RELIABLE, ...(flaw === 'links that lose' && { network: {} }), properties });
+  return protocol({
+    node,
+    nodeCount: 3,
+    ...RELIABLE,
+    ...(flaw === 'links that lose' && { network: {} }),
+    properties,
+  });
 }
 
 /** Garcia-Molina, "Elections in a Distributed Computing System", 1982. The leader's announcement is its heartbeat. */

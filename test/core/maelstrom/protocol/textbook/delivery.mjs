@@ -158,7 +158,7 @@ export function causalBroadcast(flaw) {
     always('causal order', ({ n3 }) => n3.context.log[0] !== 'answer'),
     eventually('both arrive', ({ n3 }, { down }) => down.length > 0 || n3.context.log.length === 2),
   ];
-  return protocol({ node, requests, ...RELIABLE, properties });
+  return protocol({ node, nodeCount: 3, requests, ...RELIABLE, properties });
 }
 
 /** Chandy and Lamport, "Distributed Snapshots", 1985. Each node has a coin, and the snapshot must count them all. */
@@ -203,6 +203,7 @@ export function chandyLamport(flaw) {
   const countRecorded = (nodes) => contextsOf(nodes).reduce((sum, { recorded }) => sum + recorded, 0);
   return protocol({
     node,
+    nodeCount: 3,
     ...(flaw === 'links that reorder' ? RELIABLE : FIFO),
     requests: [...requests, ['n1', { type: 'pay', to: 'n2' }], ['n2', { type: 'pay', to: 'n1' }]],
     properties: [
