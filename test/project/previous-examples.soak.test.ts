@@ -64,7 +64,7 @@ describe.skipIf(FILES.length === 0)('the examples of the previous release', () =
         'sim',
         file,
         '--seed=1',
-        '--test-count=3',
+        '--test-count=10',
         '--jobs=1',
       );
       expect(status, stdout + stderr).toBe(0);

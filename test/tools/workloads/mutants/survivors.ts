@@ -40,12 +40,9 @@ export const SURVIVORS: Record<string, Record<string, readonly string[]>> = {
   'txn-rw-register': { [NO_UPDATE]: ['confirmBatch without its update'] },
   lww: {
     [NO_UPDATE]: ['gossip without its update'],
-    'the workload has no such request': lacking('(root) kv_merge', 'mergeEntries'),
-    'the node that has accepted a write stores it, and keeps sending it to all others': [
-      'register (root) merge: without store',
-    ],
+    'the request is optional': lacking('(root) kv_merge', 'mergeEntries'),
   },
-  'version-vectors': { 'the workload has no such request': lacking('(root) set_mode') },
+  'version-vectors': { 'the request is optional': lacking('(root) set_mode') },
   'read-your-writes': {
     'no token is ahead of a durable log': lacking('(root) ryw_read #1 [isAheadOfLeader]'),
     'the leader serves the reads in place of the followers': [
