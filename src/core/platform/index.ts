@@ -14,7 +14,6 @@ export {
   wallMs,
   yieldToEventLoop,
 } from './clock.ts';
-export { tuneCompilers } from './compilers.ts';
 export { freshSeed, randomId, randomLeaseId, randomSecret } from './entropy.ts';
 export { HEAP_LIMIT_BYTES, tuneHeap } from './heap.ts';
 export { type HttpAddress, isHttpUrl, readHttpAddress } from './http-address.ts';

@@ -9,7 +9,6 @@ import {
   LOG_LEVELS,
   type Logger,
   onLauncherExit,
-  tuneCompilers,
   tuneHeap,
 } from '../../core/platform/index.ts';
 import { decodeText, UsageError } from '../../core/util/index.ts';
@@ -298,7 +297,6 @@ export async function serveCommand(args: readonly string[], supervisor?: Supervi
   // V8 rejects cached code after a change of its flags, so this comes after the loading.
   if (options.actors.length > 0) tuneHeap('actors');
   else tuneHeap(options.kind === 'raft' && options.etcd !== null ? 'grpc' : 'keys');
-  tuneCompilers();
   const serving = await serve(options, userCode, log);
   if (serving === null) return 1;
   if (supervisor === undefined) void printWelcome(options, serving, userCode);
