@@ -2,7 +2,7 @@ import type { DescMethod } from '@bufbuild/protobuf';
 import { status } from '@grpc/grpc-js';
 import { Counter, Registry } from 'prom-client';
 import { addHistogram, type Observe } from '../routes/histogram.ts';
-import { LATENCY_BUCKETS } from '../routes/metrics.ts';
+import { createCollector, LATENCY_BUCKETS } from '../routes/metrics.ts';
 
 /** Counts the calls of gRPC and the gateway. The HTTP port serves the registry. */
 export class CallMetrics {
@@ -17,17 +17,10 @@ export class CallMetrics {
   );
 
   constructor() {
-    const counts = this.#counts;
-    new Counter({
-      name: 'actorum_etcd_requests_total',
-      help: 'Finished calls on the etcd port',
-      labelNames: ['method', 'code'],
-      registers: [this.registry],
-      collect() {
-        this.reset();
-        for (const [rpc, byCode] of counts)
-          for (const [code, count] of byCode) this.inc({ method: nameOf(rpc), code: status[code] }, count);
-      },
+    const add = createCollector(this.registry);
+    add(Counter, 'etcd_requests_total', 'Finished calls on the etcd port', ['method', 'code'], (self) => {
+      for (const [rpc, byCode] of this.#counts)
+        for (const [code, count] of byCode) self.inc({ method: nameOf(rpc), code: status[code] }, count);
     });
   }
 

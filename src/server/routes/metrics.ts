@@ -75,16 +75,10 @@ export function createMetrics(
     readonly observe: Observe;
     readonly counts: Map<number, number>;
   }[] = [];
-  new Counter({
-    name: 'actorum_http_requests_total',
-    help: 'Completed requests',
-    labelNames: ['method', 'route', 'status'],
-    registers: [registry],
-    collect() {
-      this.reset();
-      for (const { method, route, counts } of routes)
-        for (const [status, count] of counts) this.inc({ method, route, status }, count);
-    },
+  const add = createCollector(registry);
+  add(Counter, 'http_requests_total', 'Completed requests', ['method', 'route', 'status'], (self) => {
+    for (const { method, route, counts } of routes)
+      for (const [status, count] of counts) self.inc({ method, route, status }, count);
   });
   return {
     text: () => registry.metrics(),
@@ -101,19 +95,35 @@ export function createMetrics(
   };
 }
 
+/** Returns a function that registers a gauge or a counter. Each scrape resets it, and `collect` then fills it again. */
+export function createCollector(registry: Registry) {
+  return <Metric extends Gauge | Counter>(
+    Kind: new (options: { name: string; help: string }) => Metric,
+    name: string,
+    help: string,
+    labelNames: readonly string[],
+    collect: (self: Metric) => void | Promise<void>,
+  ): void => {
+    const options = {
+      name: `actorum_${name}`,
+      help,
+      labelNames,
+      registers: [registry],
+      collect() {
+        metric.reset();
+        return collect(metric);
+      },
+    };
+    const metric: Metric = new Kind(options);
+  };
+}
+
 /** Returns helpers that register gauges, counters and latency histograms without labels. */
 export function createMetricHelpers(registry: Registry) {
+  const add = createCollector(registry);
   const reading =
     (Kind: typeof Gauge | typeof Counter) => (name: string, help: string, value: () => number) =>
-      new Kind({
-        name: `actorum_${name}`,
-        help,
-        registers: [registry],
-        collect() {
-          this.reset();
-          this.inc(value());
-        },
-      });
+      add<Gauge | Counter>(Kind, name, help, [], (self) => self.inc(value()));
   return {
     gauge: reading(Gauge),
     counter: reading(Counter),
@@ -131,16 +141,10 @@ function createPeerMetrics<Peer extends { readonly id: string }>(
   prefix: string,
   peers: () => readonly Peer[],
 ) {
+  const add = createCollector(registry);
   return (Kind: typeof Gauge | typeof Counter, name: string, help: string, value: (peer: Peer) => number) =>
-    new Kind({
-      name: `actorum_${prefix}_${name}`,
-      help,
-      labelNames: ['peer'],
-      registers: [registry],
-      collect() {
-        this.reset();
-        for (const peer of peers()) this.inc({ peer: peer.id }, value(peer));
-      },
+    add<Gauge | Counter>(Kind, `${prefix}_${name}`, help, ['peer'], (self) => {
+      for (const peer of peers()) self.inc({ peer: peer.id }, value(peer));
     });
 }
 
@@ -286,23 +290,10 @@ export function addActorMetrics(
   registry: Registry,
   { types, executor, counts, backlog, notices, measurements }: ActorFigures,
 ): void {
-  const named = (name: string, help: string, ...labelNames: string[]) => ({
-    name: `actorum_${name}`,
-    help,
-    labelNames,
-    registers: [registry],
-  });
-  const gauge = (options: ReturnType<typeof named>, collect: (self: Gauge) => void | Promise<void>) =>
-    new Gauge({
-      ...options,
-      collect() {
-        this.reset();
-        return collect(this);
-      },
-    });
+  const add = createCollector(registry);
   const histogram = (name: string, help: string, buckets: number[]) =>
     addHistogram(registry, `actorum_${name}`, help, buckets);
-  gauge(named('actors', 'Stored actors', 'type', 'status'), async (self) => {
+  add(Gauge, 'actors', 'Stored actors', ['type', 'status'], async (self) => {
     const all = await Promise.all(types.names.map((type) => counts(type).catch(() => null)));
     for (const [position, type] of types.names.entries()) {
       const groups = all[position];
@@ -311,22 +302,21 @@ export function addActorMetrics(
       for (const { status, count } of groups) self.inc({ type, status }, count);
     }
   });
-  gauge(named('invocations', 'Invocations that are running or waiting', 'source', 'state'), (self) => {
+  add(Gauge, 'invocations', 'Invocations that are running or waiting', ['source', 'state'], (self) => {
     for (const [source, counts] of backlog()?.sources ?? [])
       for (const [state, count] of Object.entries(counts)) self.set({ source, state }, count);
   });
-  gauge(named('outbox_events', 'Events between actors that are queued for delivery'), (self) =>
+  add(Gauge, 'outbox_events', 'Events between actors that are queued for delivery', [], (self) =>
     self.set(backlog()?.outbox.waiting ?? 0),
   );
-  gauge(named('dead_letters', 'Dead letters: events that their receivers could not handle'), (self) =>
+  add(Gauge, 'dead_letters', 'Dead letters: events that their receivers could not handle', [], (self) =>
     self.set(backlog()?.outbox.deadLetters ?? 0),
   );
-  const failures = new Counter(
-    named(
-      'actor_failures_total',
-      'Failed steps, actors that are incompatible with the code, and unhandled errors',
-    ),
-  );
+  const failures = new Counter({
+    name: 'actorum_actor_failures_total',
+    help: 'Failed steps, actors that are incompatible with the code, and unhandled errors',
+    registers: [registry],
+  });
   notices.subscribe(({ kind }) => (kind === 'failed actor' ? failures.inc() : undefined));
   createMetricHelpers(registry).counter(
     'executor_restarts_total',
@@ -340,9 +330,12 @@ export function addActorMetrics(
     timer: byType(histogram('actor_timer_lag_seconds', 'How late timers fire', DELAY_BUCKETS)),
   };
   const attempts = histogram('invocation_duration_seconds', 'Duration of promise attempts', DELAY_BUCKETS);
-  const retries = new Counter(
-    named('invocation_retries_total', 'Failed attempts that were retried', 'source'),
-  );
+  const retries = new Counter({
+    name: 'actorum_invocation_retries_total',
+    help: 'Failed attempts that were retried',
+    labelNames: ['source'],
+    registers: [registry],
+  });
   measurements.subscribe((one) => {
     if (one.kind === 'retry') retries.inc({ source: one.source });
     else if (one.kind === 'attempt') attempts({ source: one.source, outcome: one.outcome })(one.ms / 1000);
@@ -369,26 +362,18 @@ export function addCredentialMetrics(
   gauge('credentials_stale', '1 if a changed certificate or token file cannot be used', () =>
     credentials.isStale ? 1 : 0,
   );
-  new Gauge({
-    name: 'actorum_certificate_expiry_timestamp_seconds',
-    help: 'When the first certificate in the file of an option expires',
-    labelNames: ['option'],
-    registers: [registry],
-    collect() {
-      for (const { option, endMs } of listExpiries(credentials.current)) this.set({ option }, endMs / 1000);
-    },
+  const add = createCollector(registry);
+  const help = 'When the first certificate in the file of an option expires';
+  add(Gauge, 'certificate_expiry_timestamp_seconds', help, ['option'], (self) => {
+    for (const { option, endMs } of listExpiries(credentials.current)) self.set({ option }, endMs / 1000);
   });
 }
 
 export function addDenialMetrics(registry: Registry, { denials }: AuditLog): void {
-  new Counter({
-    name: 'actorum_access_denials_total',
-    help: 'Requests that got 401 (unauthenticated) or 403 (forbidden), and failed handshakes on the etcd port (certificate)',
-    labelNames: ['reason'],
-    registers: [registry],
-    collect() {
-      this.reset();
-      for (const [reason, count] of Object.entries(denials)) this.inc({ reason }, count);
-    },
+  const add = createCollector(registry);
+  const help =
+    'Requests that got 401 (unauthenticated) or 403 (forbidden), and failed handshakes on the etcd port (certificate)';
+  add(Counter, 'access_denials_total', help, ['reason'], (self) => {
+    for (const [reason, count] of Object.entries(denials)) self.inc({ reason }, count);
   });
 }
