@@ -3,7 +3,6 @@ import type { JsonEvent } from '../../../../machines/operations.ts';
 import { fromJson } from '../../../../machines/util/index.ts';
 import type { Exported } from '../../../core/runtime/index.ts';
 import { isInternal } from '../../../core/xstate/events.ts';
-import { endOfInvocation } from '../../actors/executor/attempts.ts';
 import { listEventTypes, listMachines } from '../../actors/model/actor-types.ts';
 import { listInvocations, nameOf, parseDetails, parseValue } from '../../actors/model/record.ts';
 import type { Cause } from '../../actors/step/cause.ts';
@@ -12,7 +11,7 @@ import type { ActorRow } from '../../wire/actor-changes.ts';
 import { type Bug, findBugs } from './bugs.ts';
 import { type Examples, inferExamples } from './examples.ts';
 import { Scenario } from './scenario.ts';
-import { failsWithAnyData, listUnseenStates, nodesIn, pathsOf, STILL } from './world.ts';
+import { causeOfResult, failsWithAnyData, listUnseenStates, nodesIn, pathsOf, STILL } from './world.ts';
 
 /** The walk through a machine goes on from each state value with this many contexts, and from this many states in all. */
 const CONTEXTS = 20;
@@ -139,16 +138,8 @@ function walk(
       take(row, { type: 'send', event: types.codec.encode(event, String) }, event.type);
     for (const { key, id = key } of parseDetails(row).timers ?? []) take(row, { type: 'timer', key }, id);
     for (const child of listInvocations(row)) {
-      const { key, id } = child;
-      for (const result of scenario.listResults(child, machine)) {
-        const cause = {
-          type: 'invocation',
-          from: key,
-          to: [name, key],
-          event: endOfInvocation(result),
-        } as const;
-        take(row, cause, `${id} ${'output' in result}`);
-      }
+      for (const result of scenario.listResults(child, machine))
+        take(row, causeOfResult(name, child.key, result), `${child.id} ${'output' in result}`);
     }
   }
   const seen = new Set(rows.flatMap((row) => pathsOf(nodesIn(scenario, name, row))));

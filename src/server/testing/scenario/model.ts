@@ -5,14 +5,21 @@ import { childEventType } from '../../../core/xstate/events.ts';
 import type { Model, Sent } from '../../../tools/model-check/index.ts';
 import { Timers } from '../../../tools/paths/index.ts';
 import { hasSameHash } from '../../../tools/search/digest.ts';
-import { endOfInvocation } from '../../actors/executor/attempts.ts';
 import { listInvocations, parseDetails } from '../../actors/model/record.ts';
 import { plainText } from '../../actors/model/values.ts';
 import type { Cause } from '../../actors/step/cause.ts';
 import { CREATE, type Roles, Scenario, type ScenarioOptions } from './scenario.ts';
 import { linkOf, Successors, withoutReadValues } from './successors.ts';
 import { Variations } from './variations.ts';
-import { argumentsIn, firstStateOf, requestsOf, type ScenarioWorld, snapshotIn, typeOf } from './world.ts';
+import {
+  argumentsIn,
+  causeOfResult,
+  firstStateOf,
+  requestsOf,
+  type ScenarioWorld,
+  snapshotIn,
+  typeOf,
+} from './world.ts';
 
 /** The actors share an outbox, and properties relate them. So for the search, all of them together are one actor. */
 const CLUSTER = 'cluster';
@@ -170,21 +177,8 @@ function pendingIn(
     for (const child of listInvocations(row)) {
       for (const result of scenario.listResults(child, typeOf(scenario, name).machine)) {
         const type = childEventType('output' in result ? 'done' : 'error', child.id);
-        const cause = {
-          type: 'invocation',
-          from: child.key,
-          to: [name, child.key],
-          event: endOfInvocation(result),
-        } as const;
-        add(
-          name,
-          {
-            type,
-            ...(fromJson(plainText(result)) as { readonly output?: Json; readonly error?: Json }),
-            actorId: child.id,
-          },
-          cause,
-        );
+        const data = fromJson(plainText(result)) as { readonly output?: Json; readonly error?: Json };
+        add(name, { type, ...data, actorId: child.id }, causeOfResult(name, child.key, result));
       }
     }
   }

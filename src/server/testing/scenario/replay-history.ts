@@ -5,7 +5,6 @@ import { createSeededReadings, type Readings, withReadings } from '../../../core
 import { machinesIn } from '../../../core/runtime/index.ts';
 import { hash } from '../../../core/util/index.ts';
 import { decodeEvent, endedChildOf, INIT } from '../../../core/xstate/events.ts';
-import { endOfInvocation } from '../../actors/executor/attempts.ts';
 import { ActorTypes } from '../../actors/model/actor-types.ts';
 import {
   buildRow,
@@ -21,6 +20,7 @@ import { UNCHANGED, writesOf } from '../../actors/step/result.ts';
 import { step } from '../../actors/step/step.ts';
 import type { ActorRow } from '../../wire/actor-changes.ts';
 import { type Attempt, matchHistory } from './random-values.ts';
+import { causeOfResult } from './world.ts';
 
 /** The parts of an item of an actor's history (docs/http.md) that a replay needs, as plain JSON or in the richer encoding. */
 export type RecordedStep = {
@@ -213,9 +213,7 @@ function causesOf(
       if (ended !== undefined) {
         const result =
           decodeEvent(event.type).kind === 'done' ? { output: event.output } : { error: event.error };
-        return [
-          { type: 'invocation', from: ended.key, to: [name, ended.key], event: endOfInvocation(result) },
-        ];
+        return [causeOfResult(name, ended.key, result)];
       }
       // The history does not say which callback has sent the event.
       const parents = open

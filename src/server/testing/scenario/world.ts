@@ -2,16 +2,26 @@ import type { AnyEventObject, AnyMachineSnapshot } from 'xstate';
 import { fromJson } from '../../../../machines/util/index.ts';
 import { inWords, UsageError } from '../../../core/util/index.ts';
 import { SIMULATED_FAILURE } from '../../../tools/paths/index.ts';
+import { endOfInvocation } from '../../actors/executor/attempts.ts';
 import type { ActorType } from '../../actors/model/actor-types.ts';
+import type { InvocationResult } from '../../actors/model/environment.ts';
 import { parseDetails, parseValue, restingStateOf, splitName } from '../../actors/model/record.ts';
 import { type ChartState, resolveStates, snapshotOf, statesOf } from '../../actors/model/xstate.ts';
+import type { Cause } from '../../actors/step/cause.ts';
 import { LiveActor } from '../../actors/step/live-actor.ts';
 import { load } from '../../actors/step/restore.ts';
 import { step } from '../../actors/step/step.ts';
 import type { StepContext } from '../../actors/step/step-context.ts';
 import type { ActorRow, OutboxMessage } from '../../wire/actor-changes.ts';
-import type { InFlight } from './scenario.ts';
-import { type Actors, type Copy, CREATE, type Past, type Roles, type Scenario } from './scenario.ts';
+import {
+  type Actors,
+  type Copy,
+  CREATE,
+  type InFlight,
+  type Past,
+  type Roles,
+  type Scenario,
+} from './scenario.ts';
 
 /** The actors of a scenario as properties see them. The checker of histories and the search share this. */
 
@@ -56,6 +66,11 @@ export function typeOf({ types }: Scenario, name: string): ActorType {
 /** The active states of an actor. */
 export function nodesIn(scenario: Scenario, name: string, row: ActorRow): readonly ChartState[] {
   return resolveStates(typeOf(scenario, name).machine, parseValue(row)) ?? [];
+}
+
+/** The cause of the step in which the actor `name` gets the result of its invocation `key`. */
+export function causeOfResult(name: string, key: string, result: InvocationResult): Cause {
+  return { type: 'invocation', from: key, to: [name, key], event: endOfInvocation(result) };
 }
 
 /** Whether a step would fail with any data: a value cannot be stored, or the machine does not handle a rejection. */
