@@ -3,6 +3,7 @@ import { counted } from '../../../core/util/index.ts';
 import { type HistoryEvent, operations, type RecordedOperation } from '../../../tools/histories/index.ts';
 import type { Headline, HistoryVerdict } from '../../../tools/workloads/index.ts';
 import { parseView } from '../../actors/model/record.ts';
+import type { ActorRow } from '../../wire/actor-changes.ts';
 import { MAX_VIEW_LENGTH } from '../../wire/idempotency.ts';
 import { Finding, Replay, type StepLogEntry } from './replay.ts';
 import type { Scenario } from './scenario.ts';
@@ -151,6 +152,11 @@ function checkOrder(replay: Replay, asked: readonly RecordedOperation[]): void {
 
 const endOf = ({ completion }: RecordedOperation) => completion?.index ?? 0;
 
+/** An actor after a step, as a client gets it. */
+function snapshotOf(row: ActorRow, emitted: string) {
+  return { ...parseView(row), emitted: fromJson(withoutTypes(emitted)) as Json };
+}
+
 function checkResponse(replay: Replay, operation: RecordedOperation): void {
   const { f, key, outcome, completion } = operation;
   if (outcome !== 'ok' || completion === undefined) return;
@@ -178,13 +184,7 @@ function checkResponse(replay: Replay, operation: RecordedOperation): void {
     // A repeated event for a large actor returns a later state.
     const isLarge = own !== undefined && own.row.view.length > MAX_VIEW_LENGTH;
     const shown = versions.slice(position, isLarge ? undefined : position + 1);
-    allowed =
-      own === undefined
-        ? ['refused']
-        : shown.map(({ row }) => ({
-            ...parseView(row),
-            emitted: fromJson(withoutTypes(own.emitted)) as Json,
-          }));
+    allowed = own === undefined ? ['refused'] : shown.map(({ row }) => snapshotOf(row, own.emitted));
   }
   if (allowed.some((one) => sameJson(one, completion.value ?? null))) return;
   throw new Finding(
@@ -201,11 +201,7 @@ function checkWatch(replay: Replay, { key, completion }: RecordedOperation): voi
   const wanted = replay
     .versionsOf(actor)
     .filter(({ index }) => index > after && index <= through)
-    .map(({ index, row, emitted }) => ({
-      index,
-      ...parseView(row),
-      emitted: fromJson(withoutTypes(emitted)) as Json,
-    }));
+    .map(({ index, row, emitted }) => ({ index, ...snapshotOf(row, emitted) }));
   for (let position = 0; position < Math.max(got.length, wanted.length); position += 1) {
     if (sameJson(got[position] ?? null, wanted[position] ?? null)) continue;
     throw new Finding(

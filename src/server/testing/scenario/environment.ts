@@ -8,17 +8,17 @@ import {
 import { hash } from '../../../core/util/index.ts';
 import { lacksMessages } from '../../../tools/faults/index.ts';
 import type { Environment, InvocationResult, MachineCode } from '../../actors/model/environment.ts';
-import { type ChildRecord, splitName } from '../../actors/model/record.ts';
+import type { ChildRecord } from '../../actors/model/record.ts';
 import { editMachine, originalChild } from './edits.ts';
 
 export type SimulationOptions = {
   /** The number of simulated deploys so far. Later builds have edited machines, later versions, and refuse some events. */
-  readonly build?: number;
-  readonly runsActions?: boolean;
+  readonly build: number;
+  readonly runsActions: boolean;
   /** The results with which an invocation can end. Without any, it stays open. */
-  listResults?(child: ChildRecord, root: AnyStateMachine): readonly InvocationResult[];
-  defaultInput?(name: string, id: string): unknown;
-  readonly onAttempt?: Environment['onAttempt'];
+  listResults(child: ChildRecord, root: AnyStateMachine): readonly InvocationResult[];
+  defaultInput(name: string): unknown;
+  readonly onAttempt: Environment['onAttempt'];
 };
 
 /** Longer delays are shortened, so that they end within a run. Shorter ones are lengthened, so that loops do not fill it. */
@@ -27,13 +27,8 @@ const MIDDLE_MS = 500;
 const MAX_INVOCATION_MS = 600;
 
 /** The environment in which `actorum sim` and `check` run machines. It never starts the user's invocations. */
-export function createSimulatedEnvironment({
-  build = 0,
-  runsActions = false,
-  listResults = () => [],
-  defaultInput = (_name, id) => ({ id }),
-  onAttempt = () => {},
-}: SimulationOptions): Environment {
+export function createSimulatedEnvironment(options: SimulationOptions): Environment {
+  const { build, runsActions, listResults, defaultInput, onAttempt } = options;
   return {
     runsActions,
     enforcesExplicitCreation: false,
@@ -48,7 +43,7 @@ export function createSimulatedEnvironment({
     }),
     lacksMessages: lacksMessages(build),
     scaleDelay: (ms) => compressDelay(ms) * (1 - (build % 3) / 10),
-    defaultInput: (name) => defaultInput(name, splitName(name)[1]),
+    defaultInput,
     refusesEvent: (type) => build > 0 && (hash(build, type) >>> 8) % 5 === 0,
     runStep: (nowMs, seed, run) =>
       runVirtually(

@@ -8,7 +8,7 @@ import { LAST_BUILD } from '../../../tools/faults/index.ts';
 import { createFailure, findExamples } from '../../../tools/paths/index.ts';
 import { ActorTypes, listMachines } from '../../actors/model/actor-types.ts';
 import type { Environment, InvocationResult } from '../../actors/model/environment.ts';
-import { type ChildRecord, nameOf } from '../../actors/model/record.ts';
+import { type ChildRecord, nameOf, splitName } from '../../actors/model/record.ts';
 import { createSimulatedEnvironment } from './environment.ts';
 import type { Examples } from './examples.ts';
 
@@ -178,14 +178,14 @@ export class Scenario {
   typesOf(build: number, onAttempt: Environment['onAttempt'] = () => {}): ActorTypes {
     const { runsActions = false } = this.#options;
     const listResults = this.listResults.bind(this);
-    const defaultInput = (name: string, id: string) => {
+    const defaultInput = (name: string) => {
       const { input } =
         this.#roles.find((one) =>
           [name, name.replace(/-\d+$/, '')].includes(nameOf(one.type, one.id ?? one.role)),
         ) ??
         this.#roles.find(({ type }) => name.startsWith(nameOf(type, ''))) ??
         {};
-      return input == null ? { id } : this.types.codec.decode(input);
+      return input == null ? { id: splitName(name)[1] } : this.types.codec.decode(input);
     };
     const environment = createSimulatedEnvironment({
       build,

@@ -114,21 +114,17 @@ const firstStates = new WeakMap<Scenario, Map<string, Observed>>();
 
 /** An actor that does not exist yet. @throws UsageError when it cannot start */
 export function firstStateOf(scenario: Scenario, name: string): Observed {
-  const known = firstStates.get(scenario) ?? new Map<string, Observed>();
+  const known = firstStates.getOrInsertComputed(scenario, () => new Map());
   if (known.has(name)) return known.get(name)!;
   const result = step(scenario.types, name, null, { type: 'create' }, STILL);
-  if (result.kind === 'stepped') {
-    const { row } = result;
-    // A simulation of many seeds meets ever new names.
-    if (known.size > 10_000) known.clear();
-    firstStates.set(
-      scenario,
-      known.set(name, { row, visited: pathsOf(nodesIn(scenario, name, row)), emitted: {} }),
-    );
-    return known.get(name)!;
+  if (result.kind !== 'stepped') {
+    const hint = 'export a scenario that gives it an input: { machine, input } (docs/test-your-actors.md)';
+    throw new UsageError(String(result.failure?.text), hint);
   }
-  const hint = 'export a scenario that gives it an input: { machine, input } (docs/test-your-actors.md)';
-  throw new UsageError(String(result.failure?.text), hint);
+  const { row } = result;
+  // A simulation of many seeds meets ever new names.
+  if (known.size > 10_000) known.clear();
+  return known.getOrInsert(name, { row, visited: pathsOf(nodesIn(scenario, name, row)), emitted: {} });
 }
 
 /**
