@@ -109,13 +109,8 @@ export class VirtualNode {
     const { node } = this.#started!;
     const { idempotency, actorTables } = node.replica.stateMachine;
     const fromMs = this.#time.nowMs();
-    let nextMs = untilMs;
-    for (const { dueMs } of actorTables.timers(null)) {
-      if (dueMs <= fromMs) continue;
-      nextMs = Math.min(nextMs, dueMs);
-      break;
-    }
-    this.#time.moveTowards(nextMs);
+    const next = Iterator.from(actorTables.timers(null)).find(({ dueMs }) => dueMs > fromMs);
+    this.#time.moveTowards(Math.min(untilMs, next?.dueMs ?? untilMs));
     // A leader counts the minutes of idempotency keys one by one, with a timer. The jump has skipped those.
     const skipped = Math.floor(this.#time.nowMs() / MINUTE_MS) - Math.floor(fromMs / MINUTE_MS);
     if (skipped === 0) return;
