@@ -302,32 +302,29 @@ async function noMatchText({ cluster, filter: { state } }: Session, type: string
 }
 
 async function list(session: Session, type: string): Promise<boolean> {
-  const { cluster, filter, given, print } = session;
-  const table = new texts.TextTable(texts.LIST_COLUMNS);
+  const { cluster, filter, given } = session;
   const actors = cluster.actors(type, { ...filter, limit: given.limit });
-  if ((await printAll(print, given, actors, table, texts.listRow)) === 0 && !given.json)
+  if ((await printAll(session, actors, texts.LIST_COLUMNS, texts.listRow)) === 0 && !given.json)
     process.stderr.write(`${texts.printable(await noMatchText(session, type))}\n`);
   return true;
 }
 
-async function history({ cluster, given, print }: Session, type: string, id: string): Promise<boolean> {
+async function history(session: Session, type: string, id: string): Promise<boolean> {
+  const { cluster, given } = session;
   const steps = cluster.actor(type, id).history({ limit: given.limit });
-  if (
-    (await printAll(print, given, steps, new texts.TextTable(texts.STEP_COLUMNS), texts.stepRow)) === 0 &&
-    !given.json
-  )
+  if ((await printAll(session, steps, texts.STEP_COLUMNS, texts.stepRow)) === 0 && !given.json)
     process.stderr.write(`${type} ${id} has no history; see meta.history of its machine\n`);
   return true;
 }
 
 /** Prints items as they arrive, so that a million need no memory. Resolves with their number. */
 async function printAll<T extends object>(
-  print: Session['print'],
-  { json }: Options,
+  { print, given: { json } }: Session,
   items: AsyncIterable<T>,
-  table: texts.TextTable,
+  columns: readonly string[],
   rowOf: (item: T) => readonly string[],
 ): Promise<number> {
+  const table = new texts.TextTable(columns);
   let printed = 0;
   for await (const item of items) {
     printed += 1;
@@ -442,7 +439,7 @@ async function repairAll(session: Session, name: Change, type: string): Promise<
       'add an id, a filter such as --status suspended, or --all',
     );
   const state = name === 'replace' ? stateOf(given) : null;
-  const actors = cluster.actors(type, { ...filter, ...(limit !== undefined && { limit }) });
+  const actors = cluster.actors(type, { ...filter, limit });
   const total = Math.min(limit, (await actors.count()).count);
   const progress = new ProgressLine();
   let result: BulkResult = { changed: 0, refused: [] };

@@ -127,30 +127,26 @@ function recoverOptions(
   throw new UsageError('recover needs a directory', 'pass the data directories of all remaining nodes');
 }
 
+const NO_NAMES = { least: 0, most: 0, wanted: 'no names' };
+const SOME_NAMES = { least: 1, most: 50, wanted: 'one name or more' };
+const NAME_COUNTS = {
+  init: NO_NAMES,
+  compact: NO_NAMES,
+  members: NO_NAMES,
+  add: SOME_NAMES,
+  remove: SOME_NAMES,
+  replace: { least: 2, most: 2, wanted: 'two lists of names (such as n1,n2 n6,n7)' },
+  transfer: { least: 1, most: 1, wanted: 'one name' },
+};
+
 /**
  * Turns the names on the command line into a change.
  * @throws UsageError when there are too few or too many names, or one appears twice
  */
 function changeOf(action: Action, names: readonly string[], asLearners: boolean): MembershipChange {
-  const expected = {
-    init: [0, 0],
-    compact: [0, 0],
-    members: [0, 0],
-    add: [1, 50],
-    remove: [1, 50],
-    replace: [2, 2],
-    transfer: [1, 1],
-  } as const;
-  const [least, most] = expected[action];
-  if (names.length < least || names.length > most) {
-    const wanted =
-      most === 0
-        ? 'no names'
-        : most === 50
-          ? 'one name or more'
-          : `${most === 1 ? 'one name' : 'two lists of names (such as n1,n2 n6,n7)'}`;
+  const { least, most, wanted } = NAME_COUNTS[action];
+  if (names.length < least || names.length > most)
     throw new UsageError(`${action} takes ${wanted}, not ${names.length}`, HINT);
-  }
   const all = names.flatMap((name) => (action === 'replace' ? name.split(',') : [name]));
   if (all.includes('')) throw new UsageError('one of the names is empty', HINT);
   const twice = all.find((name, index) => all.indexOf(name) !== index);
