@@ -9,7 +9,7 @@ import {
   toJson,
 } from '../../../machines/util/index.ts';
 import type { StoreResponse } from '../actors/actor-service.ts';
-import { type HttpError, malformed, operationFailed, preconditionFailed } from '../util/http-error.ts';
+import { HttpError, malformed, operationFailed, preconditionFailed } from '../util/http-error.ts';
 import type { IdempotencyKey } from '../wire/operations.ts';
 import type { EventSink } from './change-streams.ts';
 import { type Cursor, parseCursor, parseEtags } from './headers.ts';
@@ -22,7 +22,7 @@ const MAX_PAGE = 1000;
 /** The estimated size of an encoded store operation, such as a write, excluding its key and value. */
 export const ENVELOPE_BYTES = 100;
 
-type Query = { readonly [name: string]: string | undefined };
+export type Query = { readonly [name: string]: string | undefined };
 
 /** Sets `ifIndex` and the idempotency key on `op`. Mutates `op`, because copying it is several times slower. */
 export function withConditions<Op extends object>(
@@ -126,6 +126,11 @@ export function beginEvents(
     sink.end();
   });
   return Object.assign(sink, { expiry });
+}
+
+/** Returns the error for an actor, a type or a key that does not exist. `details` become fields of its body. */
+export function notFound(text: string, details = {}): HttpError {
+  return new HttpError(404, ERROR.keyDoesNotExist, text, {}, details);
 }
 
 /**

@@ -25,7 +25,7 @@ import { type Caller, Permission, showOutcome, showRefusal, unlessForbidden } fr
 import { callExecutor } from '../http/executor-calls.ts';
 import { checkKey, scopeNumberedKey } from '../http/headers.ts';
 import { LIMITS } from '../http/limits.ts';
-import { ENVELOPE_BYTES, failure, withConditions } from '../http/route-helpers.ts';
+import { ENVELOPE_BYTES, failure, notFound, withConditions } from '../http/route-helpers.ts';
 import { HttpError, malformed, partlyUnavailable } from '../util/http-error.ts';
 import { type ActorOperation, isPlainKey } from '../wire/operations.ts';
 import { Turn } from './call-order.ts';
@@ -44,6 +44,8 @@ const REF_FIELD = /"xstate\$\$type\\*"/;
 /** A write request for one actor, such as sending an event or deleting it. It has not been validated yet. */
 export type ActorCall = Pick<ActorOperation, 'actor' | 'id' | 'ifIndex' | 'idempotencyKey'> &
   (ActorRequest<unknown> | UnparsedImport);
+
+type DeadLetters = Pick<SentExplanation, 'deadLetters' | 'deadLetterCount'>;
 
 /** An import whose body is so long that parsing it would delay the node's heartbeats. */
 type UnparsedImport = { readonly type: 'import'; readonly body: ValueText };
@@ -258,9 +260,7 @@ function requireFit<T>(returned: CallResult<{ readonly result: T } | { readonly 
       ? returned.value
       : { issue: { path: ['snapshot'], message: returned.failure } };
   if ('result' in checked) return checked.result;
-  const { issue } = checked;
-  const problem = `${issue.path.join('.')}: ${issue.message}`.slice(0, 2000);
-  throw new HttpError(400, ERROR.malformedRequest, problem, {}, { path: issue.path, issues: [issue] });
+  throw buildInvalid([checked.issue], []);
 }
 
 /**
@@ -355,13 +355,7 @@ async function throwUnknownType({ actors, ask }: Caller, type: string, id?: stri
   const problem = `there is no actor type ${JSON.stringify(type)}${mayKnow === false ? '' : text}`;
   const showsKept = id !== undefined && ask === null && known !== '';
   const { deadLetters = '{}' } = showsKept ? await readOrFail(actors, type, id, null) : {};
-  throw new HttpError(
-    404,
-    ERROR.keyDoesNotExist,
-    problem,
-    {},
-    fromJson(deadLetters) as Pick<SentExplanation, 'deadLetters' | 'deadLetterCount'>,
-  );
+  throw notFound(problem, fromJson(deadLetters) as DeadLetters);
 }
 
 export type ActorRead = {
@@ -385,10 +379,7 @@ export async function readActor(read: Permission, seen: number | null): Promise<
   const text = whole && (await read.show({ text: whole, view, hasAccepts: true }));
   const cursor = (await read.openCursors())?.issue(index, written || index);
   // If an `authorize` hook applies, hide the dead letters of a missing actor: the hook has no snapshot to check.
-  const absent =
-    view === null && read.caller.ask === null
-      ? (fromJson(deadLetters) as Pick<SentExplanation, 'deadLetters' | 'deadLetterCount'>)
-      : {};
+  const absent = view === null && read.caller.ask === null ? (fromJson(deadLetters) as DeadLetters) : {};
   return { text, written, index, cursor, absent };
 }
 
@@ -430,12 +421,12 @@ async function validateCall(
     sent,
   });
   if (returned.failure !== undefined)
-    throw buildInvalid([{ path: [], message: `its schema fails: ${returned.failure}` }], field);
+    throw buildInvalid([{ path: [], message: `its schema fails: ${returned.failure}` }], [field]);
   if ('text' in returned.value) return returned.value;
   const event = call.type === 'send' ? (call.event as AnyEventObject).type : null;
   if (event !== null && actors.hasOtherCode?.(call.actor) && !knowsEvent(machine, event))
     throw partlyUnavailable(buildUnknownEventError(call.actor, event).text);
-  throw buildInvalid(returned.value.issues, field);
+  throw buildInvalid(returned.value.issues, [field]);
 }
 
 /**
@@ -453,13 +444,14 @@ async function refuseImplicitInput(
   if ((await exists()) || (await turn?.earlier?.ended.then(exists))) return;
   throw buildInvalid(
     issues,
-    'input',
+    ['input'],
     `${actor} ${id} does not exist; create it with PUT and an input, or send the event with one, because `,
   );
 }
 
-function buildInvalid(issues: readonly Issue[], name: string, before = ''): HttpError {
-  const text = issues.map(({ path, message }) => `${[name, ...path].join('.')}: ${message}`).join('; ');
+/** @param root the path of the value that the issues are about */
+function buildInvalid(issues: readonly Issue[], root: readonly string[], before = ''): HttpError {
+  const text = issues.map(({ path, message }) => `${[...root, ...path].join('.')}: ${message}`).join('; ');
   return new HttpError(
     400,
     ERROR.malformedRequest,

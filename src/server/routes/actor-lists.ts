@@ -5,6 +5,7 @@ import { statesOf } from '../../core/xstate/index.ts';
 import type { ActorFilter, FoundActor, ListOptions, Page } from '../actors/actor-service.ts';
 import type { ActorType } from '../actors/model/actor-types.ts';
 import { type Caller, showListed } from '../http/disclosure.ts';
+import type { Query } from '../http/route-helpers.ts';
 import { malformed, partlyUnavailable, unavailable } from '../util/http-error.ts';
 import { createFieldTest, type FieldCondition } from '../wire/index-entries.ts';
 import { timeField } from '../wire/stored-actors.ts';
@@ -38,9 +39,7 @@ export function isWhere(parameter: string): boolean {
 }
 
 /** Extracts the conditions on indexed fields, such as `where.customer=c-7`, from the query parameters. */
-export function parseWhere(query: {
-  readonly [name: string]: string | undefined;
-}): readonly FieldCondition[] {
+export function parseWhere(query: Query): readonly FieldCondition[] {
   return Object.entries(query)
     .filter(([parameter]) => isWhere(parameter))
     .map(([parameter, text = '']) => ({ name: parameter.slice(WHERE.length), text }));

@@ -29,7 +29,7 @@ import {
 import { allowLargeBodies } from '../http/large-bodies.ts';
 import { LIMITS } from '../http/limits.ts';
 import { addClientResource, addResource, type Handlers, type RouteContext } from '../http/route-context.ts';
-import { formatPage, parseCondition, parsePage, withConditions } from '../http/route-helpers.ts';
+import { formatPage, notFound, parseCondition, parsePage, withConditions } from '../http/route-helpers.ts';
 import { QUERIES } from '../http/route-schemas.ts';
 import { HttpError, malformed, requireFormat } from '../util/http-error.ts';
 import { encodeRow } from '../wire/actor-encoding.ts';
@@ -258,13 +258,7 @@ async function read(
   if (cursor !== undefined) reply.header('actorum-cursor', cursor);
   if (text === null) {
     const details = caller.actors.types.get(actor)?.isExplicit ? { creation: 'explicit' } : {};
-    throw new HttpError(
-      404,
-      ERROR.keyDoesNotExist,
-      `${actor} ${id} does not exist`,
-      {},
-      { ...details, ...absent },
-    );
+    throw notFound(`${actor} ${id} does not exist`, { ...details, ...absent });
   }
   reply.header('etag', etag(written)).type(JSON_TYPE);
   return text;
@@ -302,7 +296,7 @@ async function history(caller: Caller, request: FastifyRequest, reply: FastifyRe
   const { limit } = parsePage(request);
   const permission = await admit(caller, 'history', actor, id);
   const found = await caller.actors.history(actor, id, { after, limit }, parseSeenIndex(request));
-  if (found === null) throw new HttpError(404, ERROR.keyDoesNotExist, `${actor} ${id} does not exist`);
+  if (found === null) throw notFound(`${actor} ${id} does not exist`);
   const { items, hasMore, index, isTruncated } = found;
   // Authorize each step separately, because the actor may have belonged to another user at the time of that step.
   const shown: Promise<JsonText | null>[] = [];

@@ -14,7 +14,7 @@ import { parseBody } from '../actors/model/bodies.ts';
 import { parseDeadline } from '../http/deadlines.ts';
 import { parseFlag, parseKey, parseQuery, wantsEvents } from '../http/headers.ts';
 import { addClientResource, type Handler, type RouteContext } from '../http/route-context.ts';
-import { ENVELOPE_BYTES, failure, parsePage } from '../http/route-helpers.ts';
+import { ENVELOPE_BYTES, failure, notFound, parsePage } from '../http/route-helpers.ts';
 import { QUERIES } from '../http/route-schemas.ts';
 import type { ConflictNode } from '../stores/conflict/conflict-node.ts';
 import { MAX_CONTEXT_BYTES } from '../stores/conflict/contexts.ts';
@@ -354,6 +354,5 @@ function parseContext(node: ConflictNode, key: string, { headers }: FastifyReque
 }
 
 function keyMissing(key: string, details = {}): HttpError {
-  const text = `the key ${JSON.stringify(key)} does not exist`;
-  return new HttpError(404, ERROR.keyDoesNotExist, text, {}, details);
+  return notFound(`the key ${JSON.stringify(key)} does not exist`, details);
 }

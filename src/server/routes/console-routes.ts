@@ -10,6 +10,7 @@ import { modelOf } from '../../core/runtime/index.ts';
 import type { ActorType } from '../actors/model/actor-types.ts';
 import { READ_BYTES } from '../http/open-responses.ts';
 import { addResource, type RouteContext } from '../http/route-context.ts';
+import { notFound } from '../http/route-helpers.ts';
 import { HttpError } from '../util/http-error.ts';
 
 /** Serves the web console at `/ui/`, and the statecharts that it draws at `/charts`. */
@@ -43,8 +44,7 @@ export function addConsoleRoutes(routes: RouteContext): void {
       const { type: name } = params as { readonly type: string };
       const type = types.get(name);
       if (type !== undefined) return reply.type('application/json').send(serializeChart(type).text);
-      const text = `there is no actor type ${JSON.stringify(name)}; /charts lists the types`;
-      throw new HttpError(404, ERROR.keyDoesNotExist, text);
+      throw notFound(`there is no actor type ${JSON.stringify(name)}; /charts lists the types`);
     },
   });
 }
