@@ -3,7 +3,7 @@ import { Drawing, Fields, useKeys, Zoom } from '../../tools/ui/inspect/page/inde
 import { actorPathOf, type Refused, RICH, request, usePolled } from './api.ts';
 import { change, useAction } from './changes.ts';
 import { ageText, localTimeText } from './clock.ts';
-import { Create, Replace, Send, type Target } from './forms.tsx';
+import { Create, Replace, Send, type Target, type TargetProps } from './forms.tsx';
 import { fieldsOf } from './history.ts';
 import { inlineTypeTags } from './kinds.ts';
 import {
@@ -134,7 +134,7 @@ export function ActorScreen({ chart, id, node }: ActorProps) {
 }
 
 /** Why an actor is suspended or incompatible. For an incompatible one, the repair follows at once. */
-function Failure({ target, actor }: { readonly target: Target; readonly actor: ActorResponse }) {
+function Failure({ target, actor }: TargetProps) {
   const { error, incompatible } = actor;
   if (error === null) return null;
   return (

@@ -14,6 +14,9 @@ import type { ActorResponse, SentStep } from './responses.ts';
 /** An actor: the path of its requests, and its type and id for people. */
 export type Target = { readonly path: string; readonly name: string };
 
+/** The props of a part that shows or changes an existing actor. */
+export type TargetProps = { readonly target: Target; readonly actor: ActorResponse };
+
 type FormProps = {
   readonly label: string;
   readonly verb: string;
@@ -146,7 +149,7 @@ export function Create({ target: { path, name }, id }: { readonly target: Target
   );
 }
 
-export function Replace({ target, actor }: { readonly target: Target; readonly actor: ActorResponse }) {
+export function Replace({ target, actor }: TargetProps) {
   /** The actor as it was when the form was opened. A later change of its state must not be overwritten. */
   const [base, setBase] = useState<ActorResponse | null>(null);
   const [text, setText] = useState('');

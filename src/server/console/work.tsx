@@ -6,7 +6,7 @@ import { eventTypeText, Fields } from '../../tools/ui/inspect/page/index.ts';
 import { describeWait } from '../util/wait-text.ts';
 import { change, useAction } from './changes.ts';
 import { ageText, localTimeText, nowMs, spanText } from './clock.ts';
-import type { Target } from './forms.tsx';
+import type { Target, TargetProps } from './forms.tsx';
 import { fieldsOf } from './history.ts';
 import { ActionProblem, ChangeButton, Sheet, statesText } from './parts.tsx';
 import type { ActorResponse, DeadLetterFields } from './responses.ts';
@@ -79,13 +79,7 @@ function selectWork({ timers, invocations, children }: ActorResponse, text: stri
 }
 
 /** The timers, the invocations and the child machines of an actor. */
-export function Work({
-  target: { path, name },
-  actor,
-}: {
-  readonly target: Target;
-  readonly actor: ActorResponse;
-}) {
+export function Work({ target: { path, name }, actor }: TargetProps) {
   const [filter, setFilter] = useState('');
   const { timers, invocations, children } = selectWork(actor, filter);
   const isCut = [timers, invocations, children].some(({ length }) => length > MAX_SHOWN);

@@ -61,8 +61,7 @@ function* split(schema: DescMessage, bytes: Uint8Array) {
     if (field?.message === undefined) {
       reader.skip(wireType);
       scalars.push(bytes.subarray(start, reader.pos));
-    } else if (nested.has(field)) nested.get(field)?.push(reader.bytes());
-    else nested.set(field, [reader.bytes()]);
+    } else nested.getOrInsert(field, []).push(reader.bytes());
     yield 1;
   }
   return { scalars: Buffer.concat(scalars), nested };

@@ -2,8 +2,7 @@ import type { StandardJSONSchemaV1, StandardSchemaV1 } from '@standard-schema/sp
 import { toJsonSchema } from '@valibot/to-json-schema';
 import type { ActorTypes } from '../actors/model/actor-types.ts';
 import { isSchema } from '../actors/model/schemas.ts';
-
-type Schema = { readonly [keyword: string]: unknown };
+import type { Schema } from './route-schemas.ts';
 
 /** An actor type's schemas as JSON Schema. Events have either one shared schema (`event`) or one per event type. */
 export type JsonSchemas = {

@@ -229,10 +229,8 @@ function listKeys(node: ConflictNode, prefix: string, { request, reply }: Call) 
         yield { key, ...siblings };
     }
   }
-  function* texts() {
-    for (const item of all()) yield { key: item.key, text: toJson(item) };
-  }
-  const { items, hasMore } = takePage(texts(), limit, ({ text }) => text.length);
+  const texts = all().map((item) => ({ key: item.key, text: toJson(item) }));
+  const { items, hasMore } = takePage(texts, limit, ({ text }) => text.length);
   const next = toJson(hasMore ? items.at(-1)?.key : null);
   reply.type(JSON_TYPE);
   return whenDurable(node, prefix, jsonObject({ items: jsonList(items.map(({ text }) => text)), next }));
