@@ -4,6 +4,7 @@ import { tint } from '../../tools/ui/inspect/page/index.ts';
 import type { ConflictStatus } from '../stores/conflict/status.ts';
 import type { DatabaseHealth, WorkerHealth, WorkersHealth } from '../stores/postgres/health.ts';
 import type { ClusterHealth, MemberHealth } from '../stores/raft/health.ts';
+import { Fact } from './parts.tsx';
 
 /** The health of a cluster: a verdict, what needs attention, and a card for each member or worker. */
 
@@ -111,27 +112,6 @@ function Card({ name, isSelf, tag: [text, colour], children }: CardProps) {
       </header>
       {children === undefined ? null : <dl>{children}</dl>}
     </li>
-  );
-}
-
-type FactProps = {
-  readonly name: string;
-  /** Draws a bar below the text; from 0 to 1. */
-  readonly share?: number | undefined;
-  readonly isBad?: boolean | undefined;
-  /** Null if the figure is not known. */
-  readonly children: ComponentChildren;
-};
-
-function Fact({ name, share, isBad, children }: FactProps) {
-  return (
-    <div>
-      <dt>{name}</dt>
-      <dd class={isBad ? 'wrong' : undefined}>
-        {children ?? <i>unknown</i>}
-        {share === undefined ? null : <div class="share" style={{ '--share': String(share) }} />}
-      </dd>
-    </div>
   );
 }
 

@@ -33,6 +33,28 @@ export function Sheet({ title, tools, name = '', children }: SheetProps) {
   );
 }
 
+type FactProps = {
+  readonly name: string;
+  /** Draws a bar below the text; from 0 to 1. */
+  readonly share?: number | undefined;
+  readonly isBad?: boolean | undefined;
+  /** Null if the figure is not known. */
+  readonly children: ComponentChildren;
+};
+
+/** An entry of a description list. */
+export function Fact({ name, share, isBad, children }: FactProps) {
+  return (
+    <div>
+      <dt>{name}</dt>
+      <dd class={isBad ? 'wrong' : undefined}>
+        {children ?? <i>unknown</i>}
+        {share === undefined ? null : <div class="share" style={{ '--share': String(share) }} />}
+      </dd>
+    </div>
+  );
+}
+
 export function Problem({ text }: { readonly text: string | undefined }) {
   return text === undefined ? null : (
     <p class="problem" role="alert">

@@ -10,7 +10,7 @@ import { localTimeText } from './clock.ts';
 import { excerptsOf } from './excerpts.ts';
 import { changesOf, pathText, testOf, type ValueChange } from './history.ts';
 import { inlineTypeTags } from './kinds.ts';
-import { ActionProblem, Problem, Sheet, statesText } from './parts.tsx';
+import { ActionProblem, Fact, Problem, Sheet, statesText } from './parts.tsx';
 import type { ActorResponse, Chart, Charts, ListPage, SentStep } from './responses.ts';
 
 /** The history of an actor. */
@@ -142,26 +142,13 @@ function Changes({ step: { event, changes, status, output, migratedFrom } }: { r
   const { type: _, ...fields } = event;
   return (
     <dl class="changes">
-      {Object.keys(fields).length === 0 ? null : (
-        <div>
-          <dt>event</dt>
-          <dd>{text(fields)}</dd>
-        </div>
-      )}
+      {Object.keys(fields).length === 0 ? null : <Fact name="event">{text(fields)}</Fact>}
       {migratedFrom === undefined ? null : (
-        <div>
-          <dt>migration</dt>
-          <dd>
-            from {migratedFrom === '' ? 'no version' : `version ${migratedFrom}`}; the changes include it
-          </dd>
-        </div>
+        <Fact name="migration">
+          from {migratedFrom === '' ? 'no version' : `version ${migratedFrom}`}; the changes include it
+        </Fact>
       )}
-      {status === 'error' ? (
-        <div>
-          <dt>error</dt>
-          <dd>{String(output)}</dd>
-        </div>
-      ) : null}
+      {status === 'error' ? <Fact name="error">{String(output)}</Fact> : null}
       {changes.map(({ path, before, after }, place) => (
         <div key={place} data-change={pathText(path)}>
           <dt>{pathText(path)}</dt>
