@@ -59,36 +59,15 @@ export const UNSERVED = [
     path: 'cluster/',
     instead: '"actorum serve --join" and "actorum admin"',
   },
-  {
-    service: 'etcdserverpb.Maintenance',
-    methods: ['Snapshot'],
-    path: 'maintenance/snapshot',
-    instead: '"actorum backup"',
-  },
-  {
-    service: 'etcdserverpb.Maintenance',
-    methods: ['Defragment'],
-    path: 'maintenance/defragment',
-    instead: '"actorum admin compact"',
-  },
-  {
-    service: 'etcdserverpb.Maintenance',
-    methods: ['MoveLeader'],
-    path: 'maintenance/transfer-leadership',
-    instead: '"actorum admin transfer"',
-  },
-  {
-    service: 'etcdserverpb.Maintenance',
-    methods: ['Hash', 'HashKV'],
-    path: 'maintenance/hash',
-    instead: 'the automatic scrub, in which the members compare hashes of their states',
-  },
-  {
-    service: 'etcdserverpb.Maintenance',
-    methods: ['Downgrade'],
-    path: 'maintenance/downgrade',
-    instead: '"actorum backup" and "actorum restore"',
-  },
+  maintenance(['Snapshot'], 'snapshot', '"actorum backup"'),
+  maintenance(['Defragment'], 'defragment', '"actorum admin compact"'),
+  maintenance(['MoveLeader'], 'transfer-leadership', '"actorum admin transfer"'),
+  maintenance(
+    ['Hash', 'HashKV'],
+    'hash',
+    'the automatic scrub, in which the members compare hashes of their states',
+  ),
+  maintenance(['Downgrade'], 'downgrade', '"actorum backup" and "actorum restore"'),
   {
     service: 'etcdserverpb.Auth',
     methods: [
@@ -102,6 +81,10 @@ export const UNSERVED = [
     instead: 'client certificates (--etcd-client-ca)',
   },
 ] as const;
+
+function maintenance(methods: readonly string[], path: string, instead: string) {
+  return { service: 'etcdserverpb.Maintenance', methods, path: `maintenance/${path}`, instead };
+}
 
 export function unimplemented(call: string, instead: string): RpcError {
   return new RpcError(status.UNIMPLEMENTED, `actorum does not serve ${call}; use ${instead}`);
