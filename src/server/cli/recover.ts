@@ -74,17 +74,12 @@ export async function recoverCluster({ directories, acceptsLoss }: RecoverOption
 /** @throws UsageError if the directory has no log, or a corrupt one */
 async function survivorIn(directory: string): Promise<Survivor> {
   const { superblock, terms, members, corruption } = await inspectDirectory(directory);
-  const unusable = (fault: string, advice: string) => new UsageError(`${directory}: ${fault}`, advice);
-  if (corruption.length > 0 || superblock === null) {
-    throw unusable(
-      corruption[0] ?? 'it contains no data',
-      'leave it out, and use the directories of other nodes',
-    );
-  }
+  const unusable = (fault: string) =>
+    new UsageError(`${directory}: ${fault}`, 'leave it out, and use the directories of other nodes');
+  if (corruption.length > 0 || superblock === null) throw unusable(corruption[0] ?? 'it contains no data');
   const { identity, last, base } = superblock;
   // A node that has discarded its log for a snapshot has no data to offer, but it still has its vote.
-  if (last === 0 && superblock.discardedFor === undefined)
-    throw unusable('its log is empty', 'leave it out, and use the directories of other nodes');
+  if (last === 0 && superblock.discardedFor === undefined) throw unusable('its log is empty');
   return {
     directory,
     name: identity.node,

@@ -1,7 +1,8 @@
+import { loadUnderTest } from '../../core/maelstrom/index.ts';
 import type { Exports } from '../../core/platform/index.ts';
 import type { Model } from '../../tools/model-check/index.ts';
 import type { createRun } from '../../tools/simulator/index.ts';
-import { guessNote, loadScenario, scenarioIn } from '../testing/scenario/load.ts';
+import { guessNote, scenarioIn } from '../testing/scenario/load.ts';
 import { modelOf } from '../testing/scenario/model.ts';
 import { requestsOf } from '../testing/scenario/world.ts';
 import { ActorRun } from '../testing/simulator/actor-run.ts';
@@ -14,7 +15,7 @@ import { ActorRun } from '../testing/simulator/actor-run.ts';
  * @throws UsageError if the module cannot be loaded, or its scenario is invalid
  */
 export async function loadActorRuns(file: string, warn: (note: string) => void): Promise<typeof createRun> {
-  const scenario = await loadScenario(file);
+  const scenario = scenarioIn(await loadUnderTest(file), file);
   requestsOf(scenario);
   for (const warning of scenario.latest.listWarnings()) warn(warning);
   if (scenario.guess) warn(guessNote(file, scenario));

@@ -1,11 +1,10 @@
 import { Subject, type Subscription } from 'rxjs';
 import { isSingleKey, type KeyRange, viewOf } from '../../../machines/register/index.ts';
-import type { Timers } from '../../core/runtime/index.ts';
 import { bytesToText } from '../../core/wire/index.ts';
 import type { KeyChange } from '../stores/raft/keys/history.ts';
 import type { ServedNode } from '../stores/raft/served-node.ts';
 import { changesGone, unavailable } from '../util/http-error.ts';
-import { asEvents, type EventSink, observeContact } from './change-streams.ts';
+import { asEvents, type EventSink, observeContact, type StreamOptions } from './change-streams.ts';
 
 /** Sends the changes of keys as server-sent events. */
 export class KeyStreams {
@@ -14,10 +13,7 @@ export class KeyStreams {
   readonly #beats = new Subject<boolean>();
   readonly #subscription: Subscription;
 
-  constructor(
-    node: ServedNode,
-    { timers, keepAliveMs }: { readonly timers: Timers; readonly keepAliveMs: number },
-  ) {
+  constructor(node: ServedNode, { timers, keepAliveMs }: StreamOptions) {
     this.#node = node;
     this.#subscription = observeContact(node, timers, 'keep keys alive', keepAliveMs).subscribe(this.#beats);
   }

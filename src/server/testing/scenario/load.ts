@@ -1,4 +1,3 @@
-import { loadUnderTest } from '../../../core/maelstrom/index.ts';
 import type { Exports } from '../../../core/platform/index.ts';
 import { inWords, UsageError } from '../../../core/util/index.ts';
 import { requireMachines } from '../../executor/load-machines.ts';
@@ -7,14 +6,8 @@ import { Scenario, type ScenarioOptions } from './scenario.ts';
 
 /**
  * The scenario that a module exports; of several, the default export. Without one, it is guessed from the machines.
- * @throws UsageError when the module has neither, or cannot be loaded
+ * @throws UsageError when the module has neither
  */
-export async function loadScenario(file: string): Promise<Scenario> {
-  const exported = await loadUnderTest(file);
-  return scenarioIn(exported, file);
-}
-
-/** @see loadScenario */
 export function scenarioIn(exported: Exports, file: string): Scenario {
   const names = Object.keys(exported).filter((name) => optionsIn(exported[name])?.actors !== undefined);
   const [name, ...others] = names.includes('default') ? ['default'] : names;

@@ -20,7 +20,7 @@ import { UNCHANGED, writesOf } from '../../actors/step/result.ts';
 import { step } from '../../actors/step/step.ts';
 import type { ActorRow } from '../../wire/actor-changes.ts';
 import { type Attempt, matchHistory } from './random-values.ts';
-import { causeOfResult } from './world.ts';
+import { causeOfResult, STILL } from './world.ts';
 
 /** The parts of an item of an actor's history (docs/http.md) that a replay needs, as plain JSON or in the richer encoding. */
 export type RecordedStep = {
@@ -153,13 +153,7 @@ function attemptStep(
   };
   let row = before;
   for (const [index, event] of [...earlierEvents, recorded.event].entries()) {
-    const context = {
-      nowMs: recorded.time,
-      epoch: '0',
-      token: `${index}-${number}`,
-      log() {},
-      sendLater() {},
-    };
+    const context = { ...STILL, nowMs: recorded.time, epoch: '0', token: `${index}-${number}` };
     let result = UNCHANGED;
     for (const cause of causesOf(types, name, row, { ...recorded, event }, guessChild)) {
       result = withReadings(read, () => step(types, name, row, cause, context));

@@ -122,7 +122,6 @@ export class Subscribers {
 /** Stands for the HTTP response of a stream. */
 class Connection implements EventSink {
   destroyed = false;
-  readonly writableEnded = false;
   readonly #unread: string[] = [];
   readonly #listeners = new Map<string, () => void>();
 
