@@ -70,18 +70,7 @@ export function isEnabled(
 
 /** Whether the step can observe that the register has this value. */
 export function observes(step: RegisterStep, value: string): boolean {
-  switch (step.need) {
-    case NEED.value:
-    case NEED.absentOr:
-      return step.needed === value;
-    case NEED.nullOrAbsent:
-      return value === 'null';
-    case NEED.presentButNot:
-    case NEED.not:
-      return step.needed !== value;
-    default:
-      return false;
-  }
+  return step.need !== NEED.nothing && isEnabled(step, value);
 }
 
 /**
