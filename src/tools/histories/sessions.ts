@@ -4,6 +4,7 @@ import { canonicalJson, show } from './json.ts';
 import { claimOf, type ObservedVersion, ObservedVersions } from './observed-versions.ts';
 import { operations, type RecordedOperation, sessionOf } from './operations.ts';
 import type { Verdict } from './search.ts';
+import type { LoggedVersion } from './versions.ts';
 
 /** The four guarantees of "Session Guarantees for Weakly Consistent Replicated Data" (Terry et al. 1994). */
 export const GUARANTEES = [
@@ -66,10 +67,7 @@ type Predecessors = {
 };
 
 /** The same for a session at present, with one entry for each key. */
-type Session = Pick<
-  { -readonly [name in keyof Predecessors]: Predecessors[name] },
-  'write' | 'read' | 'saw'
-> & {
+type Session = { -readonly [name in 'write' | 'read' | 'saw']?: Predecessor } & {
   readonly wroteKeys: Map<string, Predecessor>;
   readonly sawKeys: Map<string, Predecessor>;
 };
@@ -159,7 +157,7 @@ class SessionsChecker {
     }
     // The reply to a refused cas contains no index, so the client cannot include it in its token.
     if (observed !== undefined && operation.outcome === 'ok') learnRead(session, operation, observed);
-    if (version !== undefined) learnWrite(session, operation, version.low, version.placeKnown);
+    if (version !== undefined) learnWrite(session, operation, version);
   }
 
   result(): SessionsResult {
@@ -230,17 +228,7 @@ class SessionsChecker {
   }
 
   #session(name: string): Session {
-    const known = this.#sessions.get(name);
-    if (known !== undefined) return known;
-    const session = {
-      write: undefined,
-      read: undefined,
-      saw: undefined,
-      wroteKeys: new Map<string, Predecessor>(),
-      sawKeys: new Map<string, Predecessor>(),
-    };
-    this.#sessions.set(name, session);
-    return session;
+    return this.#sessions.getOrInsertComputed(name, () => ({ wroteKeys: new Map(), sawKeys: new Map() }));
   }
 }
 
@@ -251,14 +239,9 @@ function learnRead(session: Session, operation: RecordedOperation, { claim, low 
   learnKey(session.sawKeys, operation.key, saw);
 }
 
-function learnWrite(
-  session: Session,
-  operation: RecordedOperation,
-  index: number,
-  placeKnown: boolean,
-): void {
-  const wrote = { operation, index };
-  if (placeKnown) session.write = later(session.write, wrote);
+function learnWrite(session: Session, operation: RecordedOperation, version: LoggedVersion): void {
+  const wrote = { operation, index: version.low };
+  if (version.placeKnown) session.write = later(session.write, wrote);
   learnKey(session.wroteKeys, operation.key, wrote);
 }
 
