@@ -1,6 +1,7 @@
 import type { Json } from './history.ts';
 import { canonicalJson, show } from './json.ts';
 import { clientOf, describeFailedWrite, type RecordedOperation } from './operations.ts';
+import { nodeOf } from './problems.ts';
 import { INITIAL_PROCESS, isEnabled, NEED, type RegisterStep } from './register.ts';
 import { findLongestOrder } from './search.ts';
 import { shrink } from './shrink.ts';
@@ -83,7 +84,7 @@ function sentenceOf(
   );
   if (!isPlain) return null;
   const { f, invocation, completion } = last.operation;
-  const { node = 'a node' } = invocation;
+  const node = nodeOf(last.operation);
   const written = latest.written!;
   if (last.need === NEED.absent) {
     const writer = latest.operation.invocation.node ?? 'a client';
@@ -108,7 +109,7 @@ function explainUnwrittenValue(
   { need, needed, operation }: RegisterStep,
   failedWriter?: RecordedOperation,
 ): string | null {
-  const { node = 'a node' } = operation.invocation;
+  const node = nodeOf(operation);
   const failure = failedWriter && `but ${describeFailedWrite(failedWriter)}`;
   if (need === NEED.value)
     return `${node} found ${needed} at key ${show(key)}, ${failure ?? 'which no client had written'}`;
@@ -148,8 +149,7 @@ function findRefusedWriter(
 }
 
 function explainRefusedValue(key: Json, { needed, operation }: RegisterStep): string {
-  const { node = 'a node' } = operation.invocation;
-  return `${node} found ${needed} at key ${show(key)}, although the cas that would have written it was refused`;
+  return `${nodeOf(operation)} found ${needed} at key ${show(key)}, although the cas that would have written it was refused`;
 }
 
 /** The end of the longest order, and why no operation can follow it. */

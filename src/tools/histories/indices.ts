@@ -1,7 +1,7 @@
 import { describeOperation } from './explanation.ts';
 import type { HistoryEvent } from './history.ts';
 import { show } from './json.ts';
-import { claimOf, highestShownBefore, ObservedVersions } from './observed-versions.ts';
+import { claimOf, highestShownBefore, ObservedVersions, shownBy } from './observed-versions.ts';
 import { operations, type RecordedOperation } from './operations.ts';
 import type { Verdict } from './search.ts';
 import type { LoggedVersion } from './versions.ts';
@@ -131,11 +131,6 @@ function wrongValues(
     const problem = `This operation reports index ${claim}, where ${held}`;
     return [violation(problem, [...overwriting, operation], observedVersions.sourcesOf(operation))];
   });
-}
-
-/** The index in the reply to an operation. */
-function shownBy(operation: RecordedOperation): number | undefined {
-  return operation.outcome === 'ok' ? operation.completion?.shownIndex : undefined;
 }
 
 const SHOWN_SOURCES = 3;

@@ -97,14 +97,18 @@ export class ObservedVersions {
   }
 }
 
+/** The index in the reply to an operation. */
+export function shownBy(operation: RecordedOperation): number | undefined {
+  return operation.outcome === 'ok' ? operation.completion?.shownIndex : undefined;
+}
+
 /**
  * The index of the state that an operation has read, according to its reply. A cas reads the state before its own
  * entry.
  */
 export function claimOf(operation: RecordedOperation): number | undefined {
-  const shown = operation.completion?.shownIndex;
-  if (operation.outcome !== 'ok' || shown === undefined) return undefined;
-  return operation.f === 'cas' ? shown - 1 : shown;
+  const shown = shownBy(operation);
+  return shown !== undefined && operation.f === 'cas' ? shown - 1 : shown;
 }
 
 function versionOf(
@@ -115,7 +119,7 @@ function versionOf(
   // A cas from a value to itself still writes an entry, with the same value.
   const value = step.written ?? (operation.f === 'cas' && need === NEED.value ? needed : undefined);
   if (value === undefined) return undefined;
-  const index = operation.outcome === 'ok' ? operation.completion?.shownIndex : undefined;
+  const index = shownBy(operation);
   if (index !== undefined) return { operation, value, calledAt, placeKnown: true, low: index, high: index };
   // Everything up to the highest index in earlier replies was committed before, so the write must come after it.
   const low = (shownBefore?.completion?.shownIndex ?? 0) + 1;
@@ -132,7 +136,7 @@ export function highestShownBefore(
 ): ReadonlyMap<RecordedOperation, RecordedOperation | undefined> {
   const before = new Map<RecordedOperation, RecordedOperation | undefined>();
   const shown = all
-    .filter((operation) => operation.outcome === 'ok' && operation.completion?.shownIndex !== undefined)
+    .filter((operation) => shownBy(operation) !== undefined)
     .sort((a, b) => (a.completion?.index ?? 0) - (b.completion?.index ?? 0));
   let next = 0;
   let highest: RecordedOperation | undefined;
