@@ -91,10 +91,9 @@ function rivalsByKey(writes: StoreHistory['writes']): ReadonlyMap<string, readon
   const rivals = new Map<string, Rival[]>();
   const stamped = [...writes.values()].filter(({ ts, forgotten }) => ts !== undefined && !forgotten);
   for (const write of stamped.sort((a, b) => endOf(a) - endOf(b))) {
-    const known = rivals.get(write.key) ?? [];
+    const known = rivals.getOrInsert(write.key, []);
     const before = known.at(-1)?.strongest ?? write;
     known.push({ write, strongest: isStronger(before, write) ? before : write });
-    rivals.set(write.key, known);
   }
   return rivals;
 }

@@ -31,12 +31,11 @@ export class OptionalSteps<T extends Member> {
     for (const [position, member] of members.entries()) {
       const { need, needed, written } = member.step;
       const name = `${need} ${needed} ${isNamed(written!) ? written : ''}`;
-      const kind = kinds.get(name) ?? { members: [], placed: 0 };
+      const kind = kinds.getOrInsert(name, { members: [], placed: 0 });
       if (kind.members.push({ member, position }) === 1) {
-        kinds.set(name, kind);
         this.#kinds.push(kind);
         if (need === NEED.nothing) this.#writes.push(kind);
-        else this.#needing.set(needed, [...(this.#needing.get(needed) ?? []), kind]);
+        else this.#needing.getOrInsert(needed, []).push(kind);
       }
       this.#kindOf.set(member, kind);
     }

@@ -180,9 +180,8 @@ function coveredWrites({ writes, reads }: StoreHistory): ReadonlySet<string> {
 function divergences(finals: readonly FinalRead[]): WrongEnd[] {
   const first = new Map<string, FinalRead>();
   return finals.flatMap((read) => {
-    const other = first.get(read.key);
-    if (other === undefined) first.set(read.key, read);
-    if (other === undefined || sameSet(other.values, read.values)) return [];
+    const other = first.getOrInsert(read.key, read);
+    if (other === read || sameSet(other.values, read.values)) return [];
     const [a, b] = [other, read].map(
       ({ node, values }) => `${node} holds ${show([...values].map((text) => JSON.parse(text)))}`,
     );
@@ -204,7 +203,7 @@ function sameSet(a: ReadonlySet<string>, b: ReadonlySet<string>): boolean {
 function resurrections({ writes }: StoreHistory, held: ReadonlySet<string>): WrongEnd[] {
   const successors = new Map<string, StoreWrite[]>();
   for (const write of writes.values()) {
-    for (const id of write.saw) successors.set(id, [...(successors.get(id) ?? []), write]);
+    for (const id of write.saw) successors.getOrInsert(id, []).push(write);
   }
   return [...held].flatMap((id) => {
     const seen = new Set<string>([id]);

@@ -18,14 +18,12 @@ export function checkUniqueIds(events: readonly HistoryEvent[]): UniqueIdsResult
   for (const operation of operations(events, false)) {
     if (operation.outcome !== 'ok') continue;
     const id = operation.completion?.value ?? null;
-    const first = firsts.get(canonicalJson(id));
-    if (first === undefined) firsts.set(canonicalJson(id), operation);
-    else {
-      problems.add('duplicate-id', () => {
-        const label = `${operation.f} → ${show(id)}`;
-        return contradiction(`The id ${show(id)} was given out twice`, [[first, label]], [operation, label]);
-      });
-    }
+    const first = firsts.getOrInsert(canonicalJson(id), operation);
+    if (first === operation) continue;
+    problems.add('duplicate-id', () => {
+      const label = `${operation.f} → ${show(id)}`;
+      return contradiction(`The id ${show(id)} was given out twice`, [[first, label]], [operation, label]);
+    });
   }
   return { ...problems.result(firsts.size > 0), ids: firsts.size };
 }

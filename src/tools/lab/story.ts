@@ -130,7 +130,7 @@ class ScriptRunner {
     const { atMs, after } = step;
     const endedMs = after === undefined ? 0 : this.#endedMs.get(after.id);
     if (after !== undefined && endedMs === undefined) {
-      this.#waiting.set(after.id, [...(this.#waiting.get(after.id) ?? []), step]);
+      this.#waiting.getOrInsert(after.id, []).push(step);
     } else this.#queue.add(Math.max(atMs, (endedMs ?? 0) + (after?.ms ?? 0)), () => this.#do(step));
   }
 

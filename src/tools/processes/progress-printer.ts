@@ -73,8 +73,7 @@ export class ProgressPrinter {
 
 /** The progress line: throughput, share served and latency of the latest second. */
 export function progressText(samples: readonly Sample[], nowMs: number): string {
-  let from = samples.length;
-  while (from > 0 && endOf(samples[from - 1]!) > nowMs - WINDOW_MS) from -= 1;
+  const from = samples.findLastIndex((one) => one.beganMs + one.latencyMs <= nowMs - WINDOW_MS) + 1;
   const { total, ok, refused, info, latencyMs } = countsOf(samples.slice(from));
   const served = ok + refused;
   const parts = [
@@ -85,8 +84,4 @@ export function progressText(samples: readonly Sample[], nowMs: number): string 
     ...(info > 0 ? [`${info} unknown`] : []),
   ];
   return parts.join('  ');
-}
-
-function endOf(sample: Sample): number {
-  return sample.beganMs + sample.latencyMs;
 }

@@ -110,16 +110,13 @@ function callOf(operation: RecordedOperation, log: MessageLog) {
 }
 
 /** The messages to these nodes that repeat all plain fields of a request, such as `"message":7`. */
-function carriersOf(request: LoggedMessage, nodes: readonly string[], later: Iterable<LoggedMessage>) {
+function carriersOf(request: LoggedMessage, nodes: readonly string[], later: Generator<LoggedMessage>) {
   const fields = [...request.text.matchAll(/"(\w+)":(-?\d+|"[\w ]*")(?=[,}])/g)]
     .filter(([, name]) => !['src', 'dest', 'type', 'msg_id'].includes(name!))
     .map(([, name, value]) => new RegExp(`"${name}": ?${value}[,}]`));
-  const found: LoggedMessage[] = [];
-  for (const one of fields.length === 0 ? [] : later) {
-    if (nodes.includes(one.dest) && isBetweenNodes(one) && fields.every((field) => field.test(one.text)))
-      found.push(one);
-  }
-  return found;
+  const isCarrier = (one: LoggedMessage) =>
+    nodes.includes(one.dest) && isBetweenNodes(one) && fields.every((field) => field.test(one.text));
+  return fields.length === 0 ? [] : later.filter(isCarrier).toArray();
 }
 
 function isBetweenNodes({ src, dest }: LoggedMessage): boolean {
@@ -127,6 +124,6 @@ function isBetweenNodes({ src, dest }: LoggedMessage): boolean {
 }
 
 /** The messages with ids from `from` to below `to`. */
-function* between(log: MessageLog, from: number, to: number): Iterable<LoggedMessage> {
+function* between(log: MessageLog, from: number, to: number): Generator<LoggedMessage> {
   for (let id = from; id < Math.min(to, log.size); id += 1) yield log.at(id);
 }

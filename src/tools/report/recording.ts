@@ -40,10 +40,9 @@ export class HistoryRecording {
     const { process, type, f, timeMs } = event;
     if (process === 'nemesis') return;
     if (type === 'invoke') {
-      if (!this.#typeNumbers.has(f)) this.#typeNumbers.set(f, this.#typeNumbers.size);
       if (!f.startsWith('final_'))
         this.#invocations = { fromMs: this.#invocations?.fromMs ?? timeMs, toMs: timeMs };
-      this.#types.push(this.#typeNumbers.get(f)!);
+      this.#types.push(this.#typeNumbers.getOrInsert(f, this.#typeNumbers.size));
       // The outcome of an operation is unknown until it ends.
       this.#outcomes.push(OUTCOMES.indexOf('info'));
       this.#open.set(process, this.#beganMs.push(timeMs));
