@@ -64,6 +64,8 @@ export type HistoryEvent = {
   readonly ts?: number;
 };
 
+export type Period = { readonly fromMs: number; readonly toMs: number };
+
 export const EVENT_TYPES = ['invoke', 'ok', 'fail', 'info'] as const;
 /** @useDeclaredType */
 export type EventType = (typeof EVENT_TYPES)[number];

@@ -5,6 +5,7 @@ import {
   type StoreRead,
   type StoreWrite,
 } from './conflict-store-history.ts';
+import type { Period } from './history.ts';
 
 /**
  * Explains why a conflict store has lost acknowledged writes: which write replaced each of them, and for what reason.
@@ -17,8 +18,6 @@ export type Circumstances = {
   /** Links that were cut: messages from `src` did not reach `dest`. */
   readonly cuts?: readonly (Period & { readonly src: string; readonly dest: string })[];
 };
-
-export type Period = { readonly fromMs: number; readonly toMs: number };
 
 /**
  * `clock`: the other write was older, but had the larger timestamp. `partition`: the other write took place where

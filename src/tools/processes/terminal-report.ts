@@ -9,6 +9,7 @@ import {
 import type { RunSource } from '../report/source.ts';
 import { errorsOf, operationRowsOf, type RunSummary, rowsOf } from '../report/summary.ts';
 import { conclude, formatConclusion, type Judgement, listGaps } from '../workloads/verdict.ts';
+import type { Figure } from '../workloads/workload.ts';
 
 const SHOWN_ERRORS = 6;
 const SHOWN_TYPES = 4;
@@ -22,16 +23,13 @@ export type Reported = {
   readonly judgements: readonly Judgement[];
 };
 
-/** The name of a fact about a run, such as the path of its report, and its text. */
-type Fact = readonly [name: string, text: string];
-
 /**
  * The results for a terminal, in lines; the last one is the verdict. A valid run gets only a short summary, because its
  * report has the details.
  * @param runs one, or several with the same load, printed side by side
  * @param written where the results and the report are
  */
-export function reportLines(runs: readonly Reported[], written: readonly Fact[], style: Style): string[] {
+export function reportLines(runs: readonly Reported[], written: readonly Figure[], style: Style): string[] {
   const gaps = runs.flatMap(({ source }) => listGaps(source.verdict.details));
   const conclusion = conclude(
     runs.flatMap(({ judgements }) => judgements),
@@ -48,7 +46,7 @@ export function reportLines(runs: readonly Reported[], written: readonly Fact[],
   ];
 }
 
-function listSections(runs: readonly Reported[], written: readonly Fact[], isValid: boolean): string[][] {
+function listSections(runs: readonly Reported[], written: readonly Figure[], isValid: boolean): string[][] {
   const [run, ...others] = runs;
   if (run === undefined) return [formatPairs(written)];
   if (others.length > 0) return [comparison(runs), formatPairs(written)];
@@ -63,7 +61,7 @@ function listSections(runs: readonly Reported[], written: readonly Fact[], isVal
   ];
 }
 
-function summarize({ operations: { all }, servedShare, servedPerSecond, messages }: RunSummary): Fact[] {
+function summarize({ operations: { all }, servedShare, servedPerSecond, messages }: RunSummary): Figure[] {
   const served =
     servedShare === null
       ? ''

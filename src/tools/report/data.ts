@@ -3,6 +3,7 @@ import { fromJson } from '../../../machines/util/parse-json.ts';
 import { formatNumber, shortened } from '../../core/util/format.ts';
 import type { FaultBand } from '../faults/fault.ts';
 import { ALL_FAULTS } from '../faults/index.ts';
+import type { Period } from '../histories/history.ts';
 import { hasDefiniteResult, type Json, operations, type RecordedOperation } from '../histories/index.ts';
 import { type Asked, type ServiceWindows, serviceOf } from './availability.ts';
 import type { RunSource } from './source.ts';
@@ -37,13 +38,11 @@ export type RunData = {
 };
 
 /** If a fault had no duration, `toMs` is `fromMs`. */
-export type ShownFault = {
+export type ShownFault = Period & {
   readonly name: string;
   readonly colour: string;
   /** The description without the name of the fault. */
   readonly what: string;
-  readonly fromMs: number;
-  readonly toMs: number;
   /** False when the fault lasted until the end of the run. */
   readonly ended: boolean;
   readonly nodes: readonly string[];
@@ -166,9 +165,7 @@ function shownOperations(
 }
 
 /** Distributes periods over lines, so that those in one line do not overlap. They must be in the order of their begin. */
-export function inLines<T extends { readonly fromMs: number; readonly toMs: number }>(
-  all: readonly T[],
-): T[][] {
+export function inLines<T extends Period>(all: readonly T[]): T[][] {
   const lines: T[][] = [];
   for (const one of all) {
     const line = lines.find((some) => (some.at(-1)?.toMs ?? 0) <= one.fromMs);

@@ -1,6 +1,7 @@
 import type { Diagnosis } from '../../core/trace/format.ts';
 import type { FaultBand } from '../faults/fault.ts';
-import type { Circumstances, HistoryEvent } from '../histories/index.ts';
+import type { HistoryEvent, Period } from '../histories/history.ts';
+import type { Circumstances } from '../histories/index.ts';
 import type { MessageLog } from '../util/message-log.ts';
 import type { Tallied } from '../util/tally.ts';
 import type { HistoryVerdict } from '../workloads/workload.ts';
@@ -20,7 +21,7 @@ export type RunSource = {
   /** Settings of the run for its title, such as latency, clients and keys: each a name and a text. */
   readonly facts: readonly (readonly [name: string, text: string])[];
   /** The time of load and faults; null when the run ended before. */
-  readonly load: { readonly fromMs: number; readonly toMs: number } | null;
+  readonly load: Period | null;
   readonly history: readonly HistoryEvent[];
   readonly faults: readonly FaultBand[];
   /** The links that were cut, with their periods. */

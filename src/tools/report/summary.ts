@@ -2,7 +2,8 @@ import { greatest, group, pairs, sum } from 'd3-array';
 import { formatMs, formatNumber, formatShare } from '../../core/util/format.ts';
 import type { FaultBand } from '../faults/fault.ts';
 import { FAULTS } from '../faults/index.ts';
-import { hasDefiniteResult, operations } from '../histories/index.ts';
+import { hasDefiniteResult, type Period } from '../histories/history.ts';
+import { operations } from '../histories/index.ts';
 import { type Percentiles, percentilesOf } from '../util/percentiles.ts';
 import type { Figure } from '../workloads/workload.ts';
 import { serviceOf } from './availability.ts';
@@ -58,8 +59,6 @@ export type Counts = {
   /** The latency of served operations (ok and refused). */
   readonly latencyMs: Percentiles | null;
 };
-
-type Period = { readonly fromMs: number; readonly toMs: number };
 
 /** @throws HistoryError if the events of the run are not a valid history */
 export function summaryOf(source: RunSource): RunSummary {

@@ -1,6 +1,6 @@
 import { asObject } from '../../core/util/containers.ts';
 import type { FaultBand } from '../faults/fault.ts';
-import type { HistoryEvent } from '../histories/history.ts';
+import type { HistoryEvent, Period } from '../histories/history.ts';
 import { show } from '../histories/json.ts';
 import { invalid } from '../histories/operations.ts';
 import { excuseStopped } from './user-protocol.ts';
@@ -16,7 +16,7 @@ const CHECKER = 'checker';
 /** Times are milliseconds since the run began. */
 export type RunPeriods = {
   /** Null if the run ended before its load did. */
-  readonly load: { readonly fromMs: number; readonly toMs: number } | null;
+  readonly load: Period | null;
   readonly faults: readonly FaultBand[];
 };
 

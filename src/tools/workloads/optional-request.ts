@@ -2,30 +2,27 @@ import { ERROR } from '../../../machines/error-codes.ts';
 import { hasTransitionFor, type ProtocolDefinition } from '../../core/maelstrom/protocol/definition.ts';
 import { roleOf } from '../../core/maelstrom/protocol/roles.ts';
 import { truncated } from '../../core/util/format.ts';
+import type { CalmCluster } from './calm-load.ts';
 import { type ClientDriver, NO_TIMEOUT_MS } from './client-driver.ts';
 import type { Stall, Waiting } from './progress.ts';
 import { type ReplyBody, replyProblem } from './replies.ts';
-import { type ChartActivity, TimeLimit } from './time-limit.ts';
+import { TimeLimit } from './time-limit.ts';
 import { held, type Judgement, waived } from './verdict.ts';
-import type { Exchange, OptionalRequest, Reply, Workload } from './workload.ts';
+import type { Exchange, OptionalRequest, Reply } from './workload.ts';
 
 /**
  * Tests a request that a workload's problem has, but that its load does not need. The exchanges go to one node of a calm
  * cluster, and use keys that the history lacks, so a node without this request passes everything else.
  */
 
-export type OptionalRequestRun = {
-  readonly workload: Workload;
+export type OptionalRequestRun = Pick<
+  CalmCluster,
+  'workload' | 'servers' | 'mayIgnoreRequests' | 'limitMs' | 'activity' | 'nowMs'
+> & {
   readonly clients: ClientDriver;
   /** Absent if the nodes are not those of a user's protocol. */
   readonly protocol: ProtocolDefinition | undefined;
   readonly nodes: readonly string[];
-  /** The running nodes that get the workload's requests. */
-  readonly servers: readonly string[];
-  readonly mayIgnoreRequests: boolean;
-  readonly limitMs: number;
-  readonly activity?: ChartActivity | undefined;
-  nowMs(): number;
 };
 
 /** The pause before a read is repeated. A store may apply an update after its reply. */

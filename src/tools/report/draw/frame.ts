@@ -1,12 +1,11 @@
 import { group } from 'd3-array';
+import type { Period } from '../../histories/history.ts';
 import { element, escaped, line, rounded, text } from '../../html/markup.ts';
 import { svg, ticksOf, timeText, yAxis } from '../../html/plot.ts';
 import type { RunData, ShownOperation } from '../data.ts';
 
 /** The visible period of a run, and the width of the picture in pixels. */
-export type Viewport = {
-  readonly fromMs: number;
-  readonly toMs: number;
+export type Viewport = Period & {
   readonly width: number;
   /** The operation to highlight. */
   readonly chosen?: ShownOperation | undefined;
@@ -151,9 +150,7 @@ export function box(x: number, y: number, width: number, height: number): string
   return `M${rounded(x)} ${rounded(y)}h${rounded(width)}v${rounded(height)}H${rounded(x)}Z`;
 }
 
-export type Bar = {
-  readonly fromMs: number;
-  readonly toMs: number;
+export type Bar = Period & {
   readonly y: number;
   readonly height: number;
   readonly appearance: Appearance;

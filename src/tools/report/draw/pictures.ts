@@ -1,5 +1,6 @@
 import { group, sum } from 'd3-array';
 import { formatMs, formatNumber, formatShare, shortened } from '../../../core/util/format.ts';
+import type { Period } from '../../histories/history.ts';
 import { element, escaped, line, text } from '../../html/markup.ts';
 import { curve, ticksOf } from '../../html/plot.ts';
 import { inLines, type RunData, type ShownFault } from '../data.ts';
@@ -205,12 +206,7 @@ const service: Draw = (run, view) => {
   });
 };
 
-type LeaderTerm = {
-  readonly node: string;
-  readonly term: number;
-  readonly fromMs: number;
-  readonly toMs: number;
-};
+type LeaderTerm = Period & { readonly node: string; readonly term: number };
 
 /** The periods in which nodes led: each ends when another node leads with a higher term, or when the leader fails. */
 export function leaderTermsOf({ leaderships, faults: all, endMs }: RunData): LeaderTerm[] {

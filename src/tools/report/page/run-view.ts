@@ -1,10 +1,11 @@
 import { least } from 'd3-array';
+import type { Period } from '../../histories/history.ts';
 import { timeText } from '../../html/plot.ts';
 import type { RunData, ShownOperation } from '../data.ts';
 import { LEFT, plotWidth, type Viewport } from '../draw/frame.ts';
 import { PICTURES } from '../draw/pictures.ts';
 import { laneAt } from '../draw/timeline.ts';
-import { type TimeRange, within, zoomed } from './window.ts';
+import { within, zoomed } from './window.ts';
 
 /** How far the pointer may be from an operation to select it, in pixels. */
 const REACH = 6;
@@ -48,7 +49,8 @@ export class RunView {
     next: () => this.#choose(1),
     previous: () => this.#choose(-1),
   };
-  #range: TimeRange;
+  /** The visible period, in milliseconds. It is always within the run, and never empty. */
+  #range: Period;
   #chosen: ShownOperation | undefined;
   #isDue = false;
 
@@ -158,7 +160,7 @@ export class RunView {
     return this.#range.fromMs + Math.min(1, Math.max(0, share)) * this.#length;
   }
 
-  #show(range: TimeRange): void {
+  #show(range: Period): void {
     this.#range = within(range, this.#run.endMs);
     if (this.#isDue) return;
     this.#isDue = true;
