@@ -66,10 +66,7 @@ export class ChartConnection implements ProcessClient {
     const { network, replies } = this.#options;
     this.server = node;
     return new Promise((resolve) => {
-      this.#settle = (reply) => {
-        this.#settle = null;
-        resolve(reply);
-      };
+      this.#settle = resolve;
       this.chart.perform(node, request, (reply, server) => {
         this.server = server;
         const problem = replyProblem(replies, request.type, reply, node);

@@ -16,8 +16,6 @@ export type RecoveryOptions = {
   readonly abandoned: AbortSignal;
   /** Called if this is not complete within the limit. */
   readonly onLate: (node: string, problem: string) => void;
-  /** Called in place of `onLate` if the node has replied, but only with errors. */
-  readonly onRefused?: ((node: string, problem: string) => void) | undefined;
   /** Called if a node does not support the workload. */
   readonly onUnsupported: (node: string, problem: string) => void;
 };
@@ -76,21 +74,14 @@ export async function awaitAgreement(
 /**
  * Repeats each final call of a node until the node replies to it. Only the time of failed attempts counts towards the
  * limit, because a slow node may need many polls for its logs.
+ * @param onRefused called in place of `onLate` if the node has replied, but only with errors
  * @returns whether the node has replied to all of them
  */
-export async function awaitReplies(
-  {
-    workload,
-    clients,
-    nowMs,
-    limitMs,
-    abandoned,
-    onLate,
-    onRefused = onLate,
-    onUnsupported,
-  }: RecoveryOptions,
+async function awaitReplies(
+  { workload, clients, nowMs, limitMs, abandoned, onLate, onUnsupported }: RecoveryOptions,
   node: string,
   perform: (call: Call) => Promise<CallOutcome>,
+  onRefused: RecoveryOptions['onLate'],
 ): Promise<boolean> {
   let leftMs = limitMs;
   for (const call of clients.finalCalls(node)) {
@@ -132,9 +123,7 @@ export async function awaitAllReplies(
 ): Promise<boolean[]> {
   const refusals: [node: string, problem: string][] = [];
   const onRefused = (node: string, problem: string) => refusals.push([node, problem]);
-  const served = await Promise.all(
-    nodes.map((node) => awaitReplies({ ...options, onRefused }, node, performer())),
-  );
+  const served = await Promise.all(nodes.map((node) => awaitReplies(options, node, performer(), onRefused)));
   const report = (served.includes(true) && onExcused) || options.onLate;
   for (const [node, problem] of refusals) report(node, problem);
   return served;

@@ -1,6 +1,6 @@
 import { counted, formatMs, formatShare } from '../../core/util/format.ts';
 import type { FaultBand } from '../faults/fault.ts';
-import { hasDefiniteResult } from '../histories/index.ts';
+import { type HistoryEvent, hasDefiniteResult } from '../histories/index.ts';
 import type { RunSource } from '../report/source.ts';
 import {
   held,
@@ -68,7 +68,7 @@ export function processRunSource(run: ProcessRun, verdict: HistoryVerdict, comma
     leaderships: leaders.seen,
     messageLog: network.log,
     // Clients wait during the settle time, so their first replies say nothing about the recovery.
-    recoveryMs: workload.settles ? null : recoveryMsOf({ members: run.members, recorder, faults: underLoad }),
+    recoveryMs: workload.settles ? null : recoveryMsOf(recorder.events, run.members, underLoad),
     ...(workload.settles ? { settleMs: options.settleMs ?? 0 } : {}),
     notExercised: notExercised(run),
     verdict,
@@ -76,16 +76,14 @@ export function processRunSource(run: ProcessRun, verdict: HistoryVerdict, comma
 }
 
 /** The time from the end of the last fault until every node had served an operation; null if there is none. */
-export function recoveryMsOf({
-  faults,
-  members,
-  recorder,
-}: Pick<ProcessRun, 'faults' | 'members'> & { readonly recorder: Pick<ProcessRun['recorder'], 'events'> }):
-  | number
-  | null {
+export function recoveryMsOf(
+  history: readonly HistoryEvent[],
+  members: readonly string[],
+  faults: readonly FaultBand[],
+): number | null {
   const never = Number.POSITIVE_INFINITY;
   const endMs = Math.max(...faults.map(({ toMs }) => toMs ?? never));
-  const served = recorder.events.filter((event) => event.timeMs > endMs && hasDefiniteResult(event));
+  const served = history.filter((event) => event.timeMs > endMs && hasDefiniteResult(event));
   const servedMs = members.map((name) => served.find(({ node }) => node === name)?.timeMs ?? never);
   const tookMs = Math.max(...servedMs) - endMs;
   return Number.isFinite(tookMs) ? tookMs : null;

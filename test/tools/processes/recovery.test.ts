@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { awaitReplies } from '../../../src/tools/processes/recovery.ts';
+import { awaitAllReplies } from '../../../src/tools/processes/recovery.ts';
 import type { Call, Clients } from '../../../src/tools/workloads/workload.ts';
 
 test.each([
@@ -17,5 +17,6 @@ test.each([
     onLate: () => {},
     onUnsupported: () => {},
   };
-  expect(await awaitReplies(options, 'n1', async () => ({ type: types[calls++] ?? 'fail' }))).toBe(recovers);
+  const perform = async () => ({ type: types[calls++] ?? 'fail' });
+  expect(await awaitAllReplies(options, ['n1'], () => perform)).toEqual([recovers]);
 });

@@ -14,10 +14,9 @@ test('the recovery begins when the last fault ends, and not when the load does',
     .op(2, { f: 'read', node: 'n2' }, [270, 290])
     .op(1, { f: 'read', node: 'n1' }, [2000, 2010])
     .history();
-  const run = { members: ['n1', 'n2'], recorder: { events } };
-  expect(recoveryMsOf({ ...run, faults: [band('loss', 0, 50), band('kill', 20, 200)] })).toBe(90);
-  expect(recoveryMsOf({ ...run, faults: [band('kill', 20, 280)], members: ['n1', 'n2', 'n3'] })).toBeNull();
-  expect(recoveryMsOf({ ...run, faults: [] })).toBeNull();
+  expect(recoveryMsOf(events, ['n1', 'n2'], [band('loss', 0, 50), band('kill', 20, 200)])).toBe(90);
+  expect(recoveryMsOf(events, ['n1', 'n2', 'n3'], [band('kill', 20, 280)])).toBeNull();
+  expect(recoveryMsOf(events, ['n1', 'n2'], [])).toBeNull();
 });
 
 test('the count of "other errors" is the number of operations, not of error codes', () => {
