@@ -1,4 +1,4 @@
-import { formatNumber, shortened } from '../../core/util/format.ts';
+import { counted, shortened } from '../../core/util/format.ts';
 import { escaped } from '../html/markup.ts';
 import { type Headline, headlineText } from '../workloads/workload.ts';
 import type { ReportedRun } from './tables.ts';
@@ -23,11 +23,8 @@ export function headlineOf({ source, summary }: Omit<ReportedRun, 'data'>): Pick
   if (!summary.servedShare) {
     return { kind: 'fair', text: 'No operation was served under load, so the run is inconclusive.' };
   }
-  const { faults } = source;
-  const under =
-    faults.length === 0
-      ? ''
-      : ` under ${faults.length === 1 ? 'one' : formatNumber(faults.length)} fault${faults.length === 1 ? '' : 's'}`;
+  const count = source.faults.length;
+  const under = count === 0 ? '' : ` under ${count === 1 ? 'one fault' : counted(count, 'fault')}`;
   const { timeWithService: share, majorityShare } = summary;
   const most =
     majorityShare === null || majorityShare === 1

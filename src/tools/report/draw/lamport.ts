@@ -1,6 +1,6 @@
 import { groups } from 'd3-array';
-import type { JsonEvent } from '../../../../machines/operations.ts';
-import { fromJson } from '../../../../machines/util/parse-json.ts';
+import { parseJson } from '../../../../machines/util/parse-json.ts';
+import { asObject } from '../../../core/util/containers.ts';
 import { counted, formatNumber, formatSeconds } from '../../../core/util/format.ts';
 import { type DiagramNote, drawLamport, type LamportMessage } from '../../html/lamport.ts';
 import { legend } from '../../html/markup.ts';
@@ -119,12 +119,8 @@ function describeMessage(message: LoggedMessage): string {
 
 /** The fields of the body besides its type and ids. If the text was cut, or has no envelope, they are its rest. */
 function fieldsOf({ text: json }: LoggedMessage): string {
-  try {
-    const body = (fromJson(json) as { readonly body?: Partial<JsonEvent> } | null)?.body ?? null;
-    const { type: _, msg_id: __, in_reply_to: ___, ...fields } = body ?? {};
-    if (body !== null) return Object.keys(fields).length === 0 ? '' : JSON.stringify(fields);
-  } catch (error) {
-    if (!(error instanceof SyntaxError)) throw error;
-  }
+  const body = asObject(parseJson(json)).body ?? null;
+  const { type: _, msg_id: __, in_reply_to: ___, ...fields } = asObject(body);
+  if (body !== null) return Object.keys(fields).length === 0 ? '' : JSON.stringify(fields);
   return json.replace(/^.*?"body":\s*/, '').replace(/^{(?:"(?:type|msg_id|in_reply_to)": ?[^,]*, ?)*/, '{');
 }
