@@ -11,6 +11,10 @@ export function holds({ outcome, expected }: StrategyVerdict): boolean {
   return expected.includes(outcome);
 }
 
+export function describeSurprise(verdict: StrategyVerdict): string {
+  return holds(verdict) ? '' : ` (expected: ${verdict.expected.join(' or ')})`;
+}
+
 /** Describes the verdicts that theory does not predict. */
 export function surprises({ found }: LabResults): string[] {
   return found.flatMap(({ experiment, finding }) =>

@@ -6,7 +6,7 @@ import {
   type StrategyOutcome,
   type StrategyVerdict,
 } from './experiments/experiment.ts';
-import { type ExperimentResult, holds, type LabResults } from './lab.ts';
+import { describeSurprise, type ExperimentResult, type LabResults } from './lab.ts';
 import { titleOf } from './strategies/index.ts';
 import { VECTOR_NOTATION } from './strategies/strategy.ts';
 
@@ -43,13 +43,10 @@ export function printed({ options, found }: LabResults, withDetails: boolean): s
 function experimentText({ experiment, finding }: ExperimentResult, withDetails: boolean): string {
   const { name, title } = experiment;
   const withEvidence = withDetails || DEMONSTRATIONS.includes(name);
-  const toLines = (verdict: StrategyVerdict) => {
-    const mark = holds(verdict) ? '' : ` (expected: ${verdict.expected.join(' or ')})`;
-    return [
-      `  ${titleOf(verdict.strategy).padEnd(STRATEGY_COLUMNS)} ${outcomeText(verdict, finding)}${mark}`,
-      ...(withEvidence ? verdict.evidence.map((line) => `      ${line}`) : []),
-    ];
-  };
+  const toLines = (verdict: StrategyVerdict) => [
+    `  ${titleOf(verdict.strategy).padEnd(STRATEGY_COLUMNS)} ${outcomeText(verdict, finding)}${describeSurprise(verdict)}`,
+    ...(withEvidence ? verdict.evidence.map((line) => `      ${line}`) : []),
+  ];
   const leading = finding.verdicts.filter(({ strategy }) => LEADING_STRATEGIES[name]?.includes(strategy));
   const first = leading.length > 0 ? leading : finding.verdicts;
   const later = finding.verdicts.filter((verdict) => !first.includes(verdict));

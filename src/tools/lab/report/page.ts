@@ -1,9 +1,9 @@
 import { dataElement, htmlDocument } from '../../html/document.ts';
 import { escaped, table } from '../../html/markup.ts';
-import { OUTCOMES, type StrategyVerdict } from '../experiments/experiment.ts';
+import { OUTCOMES } from '../experiments/experiment.ts';
 import { EXPERIMENTS } from '../experiments/index.ts';
 import { skewLoss } from '../experiments/schedules.ts';
-import { dataOf, type ExperimentResult, holds, type LabResults } from '../lab.ts';
+import { dataOf, describeSurprise, type ExperimentResult, type LabResults } from '../lab.ts';
 import type { Story } from '../story.ts';
 import { titleOf } from '../strategies/index.ts';
 import { VECTOR_NOTATION } from '../strategies/strategy.ts';
@@ -127,8 +127,4 @@ ${drawing === undefined ? '' : inPage(drawing)}<ul class="note">${lines.join('')
 <details><summary>Measurements and runs</summary>
 <div class="cards">${[...plots, ...cards].join('\n')}</div></details>
 </section>`;
-}
-
-function describeSurprise(verdict: StrategyVerdict): string {
-  return holds(verdict) ? '' : ` (expected: ${verdict.expected.join(' or ')})`;
 }
