@@ -159,6 +159,7 @@ function describeDeadEnd(
   stuck: readonly RegisterStep[],
 ): string[] {
   const state = stateAfter(order);
+  const shown = stuck.slice(0, SHOWN_STUCK);
   const required = (some: readonly RegisterStep[]) =>
     some.filter((step) => Number.isFinite(step.returnedAt)).length;
   return [
@@ -167,10 +168,8 @@ function describeDeadEnd(
     ...describeOrder(order),
     '',
     `The register then ${state === undefined ? 'does not exist' : `holds ${state}`}. One of these operations must come next, and none can:`,
-    ...abridge(
-      stuck.map((step) => `  ${describeOperation(step.operation)}: ${obstacle(step, state)}`),
-      SHOWN_STUCK,
-    ),
+    ...shown.map((step) => `  ${describeOperation(step.operation)}: ${obstacle(step, state)}`),
+    ...(shown.length < stuck.length ? [`  … ${stuck.length - shown.length} more`] : []),
   ];
 }
 
@@ -233,11 +232,6 @@ function describeCore(core: readonly RegisterStep[]): string[] {
     const end = Number.isFinite(step.returnedAt) ? '|' : '…';
     return `${lines[i]?.padEnd(width)}  ${' '.repeat(from)}|${'-'.repeat(to - from - 1)}${end}`;
   });
-}
-
-function abridge(lines: readonly string[], most: number): string[] {
-  if (lines.length <= most) return [...lines];
-  return [...lines.slice(0, most), `  … ${lines.length - most} more`];
 }
 
 /**

@@ -79,6 +79,8 @@ export class PropertyMonitor {
   readonly protocol: ProtocolDefinition;
   /** The first violation of a property. */
   violation: Failure | null = null;
+  /** Whether the run has left its assumption. Nothing that follows counts against a property, or against progress. */
+  hasLeft = false;
   readonly down = new Set<string>();
   readonly #names: readonly string[];
   readonly #taken = new Set<ChartTransition>();
@@ -111,8 +113,6 @@ export class PropertyMonitor {
   readonly #seen = new Map<string, unknown>();
   /** The nodes of an outage. The goals and the assumption get them as down, even if they are only cut off. */
   #away: readonly string[] = [];
-  /** Whether the run has left the protocol's assumption. Its properties are then no longer checked. */
-  #hasLeft = false;
   /** The first check after the last fault and the last request. */
   #calmSince = 1;
   #longestDelayMs = 0;
@@ -244,16 +244,11 @@ export class PropertyMonitor {
     return snapshots;
   }
 
-  /** Whether the run has left its assumption. Nothing that follows counts against a property, or against progress. */
-  get hasLeft(): boolean {
-    return this.#hasLeft;
-  }
-
   /** Whether the assumption would still hold without these nodes. */
   allowsAway(away: readonly string[]): boolean {
     if (this.protocol.assuming === null || this.#nodes.size < this.#names.length) return true;
     const down = this.#listDown(away);
-    return !this.#hasLeft && satisfies(this.protocol, 'assuming', this.snapshots, { down });
+    return !this.hasLeft && satisfies(this.protocol, 'assuming', this.snapshots, { down });
   }
 
   /** Begins an outage of these nodes, or ends it with an empty list. */
@@ -304,10 +299,10 @@ export class PropertyMonitor {
     let lastUnmet = start;
     const hasPassed = (limit: keyof typeof horizon, since: typeof start) =>
       now.ms - since.ms >= (now.checks - since.checks < MAX_STEPS[limit] ? horizon : shortest)[limit];
-    while (this.violation === null && !this.#hasLeft) {
+    while (this.violation === null && !this.hasLeft) {
       const pollMs = Math.max(POLL_MS, now.ms / 100);
       yield { ms: pollMs };
-      if (this.#hasLeft) return false;
+      if (this.hasLeft) return false;
       this.#look(goals);
       const unmet = goals.find((goal) => !this.#isMet(goal, now.checks));
       now = { ms: now.ms + pollMs, checks: this.#checks };
@@ -373,7 +368,7 @@ export class PropertyMonitor {
     return [
       ...(properties.length === 0 ? [] : [held('the properties', finding)]),
       ...properties.map((property) => this.#judge(property)),
-      ...(this.#hasLeft ? [limited('the assumption', 'assumption', 'the run left "assuming"')] : []),
+      ...(this.hasLeft ? [limited('the assumption', 'assumption', 'the run left "assuming"')] : []),
       ...(this.#detector?.hasSkipped ? [SAMPLED_CHANGES] : []),
     ];
   }
@@ -382,7 +377,7 @@ export class PropertyMonitor {
     const { kind, name } = property;
     if (isLiveness(property)) {
       if (this.#watchedMs !== null) return held(name);
-      if (this.#hasLeft) return outsideAssumption(name);
+      if (this.hasLeft) return outsideAssumption(name);
       return unjudged(
         name,
         'no operation',
@@ -391,7 +386,7 @@ export class PropertyMonitor {
     }
     if (kind === 'sometimes' && !this.#lastTrue.has(property))
       return limited(name, 'sample', `no run has exercised "${name}"`);
-    if (this.#hasLeft && this.#checks === 1) return outsideAssumption(name);
+    if (this.hasLeft && this.#checks === 1) return outsideAssumption(name);
     return this.#checks > 0 ? held(name) : unjudged(name, 'no operation', 'not every node has started');
   }
 
@@ -435,16 +430,12 @@ export class PropertyMonitor {
   }
 
   get #isChecking(): boolean {
-    return this.#nodes.size === this.#names.length && !this.#hasLeft;
+    return this.#nodes.size === this.#names.length && !this.hasLeft;
   }
 
   #check(): void {
     if (!this.#isChecking) return;
     this.#checks += 1;
-    this.#evaluate();
-  }
-
-  #evaluate(): void {
     const isNew = this.#state === null;
     const isSample = this.#checks >= this.#nextSample;
     if (isSample) this.#nextSample = this.#checks * SAMPLE_GROWTH;
@@ -456,7 +447,7 @@ export class PropertyMonitor {
     if (this.#postponed.size > 0) this.#evaluatePostponed(this.#hasChildren() ? 0 : MAX_POSTPONED);
     if (!isNew || this.protocol.assuming === null) return;
     const { snapshots, inOutage } = this.#readState();
-    this.#hasLeft = !satisfies(this.protocol, 'assuming', snapshots, { down: inOutage.down });
+    this.hasLeft = !satisfies(this.protocol, 'assuming', snapshots, { down: inOutage.down });
   }
 
   /** Whether the result of a property in the present state can change the verdict, or the list of what was not seen. */

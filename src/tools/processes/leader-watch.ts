@@ -11,24 +11,19 @@ const FROM_LEADER = /^(append|heartbeat)(?!.*(res|ok|ack|reply))/i;
 export class LeaderWatch {
   /** All leaderships seen so far, in order. */
   readonly seen: Leadership[] = [];
+  /** The current leader; undefined if unknown. */
+  leader: string | undefined;
   readonly #sinceStartMs: () => number;
   readonly #onChange: (leadership: Leadership) => void;
-
-  #leader: string | undefined;
 
   constructor(sinceStartMs: () => number, onChange: (leadership: Leadership) => void) {
     this.#sinceStartMs = sinceStartMs;
     this.#onChange = onChange;
   }
 
-  /** The current leader; undefined if unknown. */
-  get leader(): string | undefined {
-    return this.#leader;
-  }
-
   /** Called when a node starts, because it starts as a follower. */
   started(node: string): void {
-    if (node === this.#leader) this.#leader = undefined;
+    if (node === this.leader) this.leader = undefined;
   }
 
   watch({ src, body }: MaelstromMessage): void {
@@ -37,7 +32,7 @@ export class LeaderWatch {
     if (typeof term !== 'number' || term <= (this.seen.at(-1)?.term ?? -1)) return;
     const leadership = { timeMs: this.#sinceStartMs(), node: src, term };
     this.seen.push(leadership);
-    this.#leader = src;
+    this.leader = src;
     this.#onChange(leadership);
   }
 }

@@ -45,10 +45,10 @@ export class NodeProcess {
   hasOutput = false;
   /** Whether its output so far ends without a line break. */
   isWithinLine = false;
+  /** Whether a fault has killed the process, so that its end is not a failure of the node. */
+  isKilledByFault = false;
   #running = true;
   #stopping = false;
-  /** A fault kills the process, so its end is not a failure of the node. */
-  #killedByFault = false;
   readonly #outbox: LineWriter;
 
   /** Starts the program; its stderr goes into `logFile`. */
@@ -80,7 +80,7 @@ export class NodeProcess {
         end(
           signal === null ? `exited with status ${code}` : `was killed by ${signal}`,
           // If the process ended by itself before the kill, it has crashed nonetheless.
-          this.#stopping || (this.#killedByFault && (signal === 'SIGKILL' || stdin.writableEnded)),
+          this.#stopping || (this.isKilledByFault && (signal === 'SIGKILL' || stdin.writableEnded)),
         ),
       );
       this.#child.once('error', (error) =>
@@ -109,12 +109,7 @@ export class NodeProcess {
 
   /** Whether the process runs, also while it is paused, and no fault is killing it. */
   get running(): boolean {
-    return this.#running && !this.#killedByFault;
-  }
-
-  /** Whether a fault has killed the process. */
-  get isKilledByFault(): boolean {
-    return this.#killedByFault;
+    return this.#running && !this.isKilledByFault;
   }
 
   /** Whether the outbox is above its limit, so that further messages must be dropped. */
@@ -159,7 +154,7 @@ export class NodeProcess {
    */
   async crash(finishesInput = false): Promise<void> {
     if (finishesInput) this.resume();
-    this.#killedByFault = true;
+    this.isKilledByFault = true;
     if (finishesInput) {
       await pollUntil(() => this.#outbox.length === 0, FINISH_TIMEOUT_MS);
       this.#child.stdin?.end();

@@ -71,7 +71,8 @@ export function replyProblem(
   // If several forms are allowed, the reply was most likely meant to have the closest one.
   const [closest = []] = problems.sort((a, b) => a.length - b.length);
   const [problem] = closest;
-  return problem === undefined ? undefined : `replied to ${request} ${problem}${show(reply)}`;
+  if (problem === undefined) return undefined;
+  return `replied to ${request} ${problem}: ${truncated(JSON.stringify(reply))}`;
 }
 
 function problemsOf(reply: ReplyBody, { type, fields, rule }: Shape, node: string): string[] {
@@ -92,8 +93,4 @@ function problemsOf(reply: ReplyBody, { type, fields, rule }: Shape, node: strin
   }
   const whole = problems.length === 0 ? rule?.(reply, node) : undefined;
   return whole === undefined ? problems : [whole];
-}
-
-function show(reply: ReplyBody): string {
-  return `: ${truncated(JSON.stringify(reply))}`;
 }
