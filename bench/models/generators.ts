@@ -5,6 +5,7 @@ import { execute } from '../../src/tools/model-test/execute.ts';
 import { type ModelStep, testModel } from '../../src/tools/model-test/index.ts';
 import type { AnyHarness } from '../../src/tools/model-test/options.ts';
 import { inModel, TestPath } from '../../src/tools/model-test/test-path.ts';
+import { TestRun } from '../../src/tools/model-test/test-run.ts';
 import { pathsOf } from '../../src/tools/paths/index.ts';
 import { createMachineRunner } from '../../src/tools/paths/runner.ts';
 
@@ -80,7 +81,7 @@ async function measurePaths(subject: Subject, generate: () => (readonly PathStep
   const start = inModel(() => TestPath.start({ model, runner: createMachineRunner(model) }, 0));
   const paths = inModel(() => generated.map((steps) => steps.reduce(takeIfPossible, start)));
   const fails = async (bug: string | null, path: TestPath) =>
-    (await execute(toOptions(subject, bug) as AnyHarness, path)) !== null;
+    (await executeAlone(toOptions(subject, bug) as AnyHarness, path)) !== null;
   const sound: TestPath[] = [];
   for (const path of paths) if (!(await fails(null, path))) sound.push(path);
   const finds = async (bug: string) => {
@@ -129,4 +130,10 @@ function listGraphPaths({ machine, examples }: Subject): PathStep[][] {
   }).map(({ steps }) => steps.slice(1).map(({ event }): PathStep => event.step ?? { kind: 'event', event }));
   const prefixes = new Set(found.map((path) => JSON.stringify(path.slice(0, -1))));
   return found.filter((path) => !prefixes.has(JSON.stringify(path)));
+}
+
+/** Takes a path as a whole test, which shares nothing with other paths. */
+export async function executeAlone(harness: AnyHarness, path: TestPath) {
+  await using run = new TestRun();
+  return await execute(harness, path, run);
 }

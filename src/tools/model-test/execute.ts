@@ -13,7 +13,7 @@ import type { AnyHarness } from './options.ts';
 import { PageSession } from './page-session.ts';
 import { HarnessError, type Mismatch, type PendingTimer, type Session } from './session.ts';
 import type { TestPath } from './test-path.ts';
-import { TestRun } from './test-run.ts';
+import type { TestRun } from './test-run.ts';
 import { awaitWithin } from './waiting.ts';
 
 /** An error of the test names at most so many steps before it. */
@@ -21,13 +21,9 @@ const MAX_NAMED_STEPS = 8;
 
 /**
  * Takes a path in a new instance of the implementation, and compares it with the machine at the start and after each step.
- * @param run what the paths of a test share. Without it, this path is the whole test
+ * @param run what the paths of a test share
  */
-export async function execute(harness: AnyHarness, last: TestPath, run?: TestRun): Promise<Mismatch | null> {
-  if (run === undefined) {
-    await using own = new TestRun();
-    return await execute(harness, last, own);
-  }
+export async function execute(harness: AnyHarness, last: TestPath, run: TestRun): Promise<Mismatch | null> {
   const calls = new Calls(last.subject.model.outputs);
   const session = createSession(harness, last, run, calls);
   let [current, hasPassed] = [last, false];

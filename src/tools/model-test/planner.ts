@@ -1,15 +1,11 @@
-import type { AnyStateMachine } from 'xstate';
-import { searchMachine } from '../paths/exploration.ts';
-import type { Path } from '../paths/found-path.ts';
 import { type Edge, Graph } from '../paths/graph.ts';
-import type { PartialModel, SearchModel } from '../paths/model.ts';
 import { timerOf } from '../paths/pending.ts';
 import type { Trigger } from '../paths/runner.ts';
 import type { Search } from '../paths/search.ts';
 import { attempt, ImpossibleStep } from '../paths/timed-visit.ts';
 import { type Aim, type Goal, GoalTable, type Kind } from './goals.ts';
 import { findRoute, findShowingRoute } from './routes.ts';
-import { inModel, type Subject, type TestPath } from './test-path.ts';
+import type { Subject, TestPath } from './test-path.ts';
 import { OTHER_WAY, Tour } from './tour.ts';
 import { awaitTimers, letTimePass, type Progress } from './waits.ts';
 
@@ -52,16 +48,6 @@ export function planTours(
   const graph = new Graph(search);
   graph.addIgnored();
   return { graph, ...new Planner(search, graph).plan(maxSteps, usualSteps) };
-}
-
-/** The tours of a chart without timers and invocations, for `takePath`. */
-export function toursOf<M extends AnyStateMachine>(given: PartialModel<M>, maxSteps?: number): Path<M>[] {
-  const model = { ...(given as unknown as SearchModel), keepsSteps: true };
-  const { paths } = inModel(() => planTours(searchMachine(model), maxSteps));
-  return paths.map((path) => ({
-    input: model.inputs?.[path.input],
-    events: path.list().flatMap(({ step }) => (step?.kind === 'event' ? [step.event] : [])),
-  })) as unknown as Path<M>[];
 }
 
 class Planner {

@@ -1,7 +1,6 @@
 import assert from 'node:assert/strict';
 import * as fc from 'fast-check';
 import type { AnyMachineSnapshot, AnyStateMachine } from 'xstate';
-import { toursOf } from '../../../src/tools/model-test/index.ts';
 import {
   Coverage,
   coverageFaults,
@@ -20,6 +19,7 @@ import {
   takeWalk,
 } from '../../../src/tools/paths/index.ts';
 import { SOAK } from '../../support/more.ts';
+import { toursOf } from './tours.ts';
 
 type Walks<M extends AnyStateMachine> = {
   readonly model: Model<M>;

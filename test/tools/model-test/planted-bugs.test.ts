@@ -1,7 +1,6 @@
 import { readdirSync } from 'node:fs';
 import { expect, it } from 'vitest';
-import { type Subject, toOptions } from '../../../bench/models/generators.ts';
-import { execute } from '../../../src/tools/model-test/execute.ts';
+import { executeAlone, type Subject, toOptions } from '../../../bench/models/generators.ts';
 import { splitOptions, toTestModel } from '../../../src/tools/model-test/options.ts';
 import { planTours } from '../../../src/tools/model-test/planner.ts';
 import { inModel } from '../../../src/tools/model-test/test-path.ts';
@@ -24,7 +23,7 @@ it.for(files)('the default suite of %s finds every planted bug in 1,000 steps', 
   for (const bug of [null, ...Object.keys(subject.BUGS)]) {
     const { harness } = splitOptions(toOptions(subject, bug));
     let hasFailed = false;
-    for (const path of paths) hasFailed ||= (await execute(harness, path)) !== null;
+    for (const path of paths) hasFailed ||= (await executeAlone(harness, path)) !== null;
     if (!hasFailed) passing.push(bug);
   }
   expect(passing).toEqual([null]);
