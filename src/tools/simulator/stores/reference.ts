@@ -7,13 +7,6 @@ import { nameOfKey } from '../../../core/replica/raft/registers/key-registers.ts
 import { identity } from '../../histories/json.ts';
 import { Digest } from '../../search/digest.ts';
 
-/** A write to the register `name`, or with the value undefined its deletion. */
-export type ReferenceChange = {
-  readonly index: number;
-  readonly name: string;
-  readonly value: Json | undefined;
-};
-
 /**
  * A second implementation of the state machine, independent of the node's own. It applies the committed log of a run,
  * and knows the correct registers at every index, whether a node got there by entries or by a snapshot.
@@ -81,15 +74,6 @@ export class Reference {
     return this.#memberships.findLast((at) => at.index <= index)?.membership;
   }
 
-  /** Lists all changes of the committed log, in order. */
-  listChanges(): readonly ReferenceChange[] {
-    const changes: ReferenceChange[] = [];
-    const state = new this.#State();
-    state.onChange = (change) => changes.push(change);
-    for (const entry of this.#entries) state.apply(entry);
-    return changes;
-  }
-
   #valuesAt(index: number): ReadonlyMap<string, Json> {
     const state = new this.#State();
     for (const entry of this.#entries.slice(0, index)) state.apply(entry);
@@ -104,7 +88,6 @@ export class ReferenceState {
   /** The index of the latest write to each key, and its value. */
   readonly values = new Map<string, readonly [written: number, value: Json]>();
   readonly #nodes = new Map<string, NodeRequests>();
-  onChange: ((change: ReferenceChange) => void) | null = null;
   #index = 0;
   /** The digest of all pairs. It does not depend on their order, and every pair changes it. */
   digest = 0n;
@@ -130,7 +113,6 @@ export class ReferenceState {
     const before = this.values.get(key);
     if (before !== undefined) this.digest ^= hashOf(key, before);
     this.values.delete(key);
-    this.onChange?.({ index: this.#index, name: key, value });
     if (value === undefined) return;
     this.digest ^= hashOf(key, [this.#index, value]);
     this.values.set(key, [this.#index, value]);

@@ -1,6 +1,6 @@
 import { isDeepStrictEqual } from 'node:util';
 import type { KeyValue } from '../../../../machines/register/values.ts';
-import type { ReferenceChange } from '../../../../src/tools/simulator/stores/reference.ts';
+import type { ReferenceChange } from './served-reference.ts';
 
 /** The checkers of watches, locks and leases. Each returns what is wrong, or null. */
 

@@ -42,7 +42,7 @@ import {
   type Listing,
   type Watched,
 } from './key-checkers.ts';
-import { ServedReferenceState } from './served-reference.ts';
+import { listChanges, ServedReferenceState } from './served-reference.ts';
 
 /** Ends one round of a client, whose node is down or whose lease has ended. */
 class GaveUp extends Error {}
@@ -100,7 +100,7 @@ export class KeyRun extends LogRun {
       await yieldToEventLoop();
     }
     const { failure } = this.run();
-    const changes = this.invariants.reference.listChanges();
+    const changes = listChanges(this.invariants.reference);
     const { verdict, committed } = checkTransactions(this.#history);
     const problems = [
       failure,

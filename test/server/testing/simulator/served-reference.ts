@@ -6,7 +6,7 @@ import type {
   RenewLeasesOperation,
 } from '../../../../src/server/wire/operations.ts';
 import type { KeyTransaction } from '../../../../src/server/wire/transactions.ts';
-import { ReferenceState } from '../../../../src/tools/simulator/stores/reference.ts';
+import { type Reference, ReferenceState } from '../../../../src/tools/simulator/stores/reference.ts';
 
 /** The reference for the keys of `actorum serve`. The checkers of their workloads check actors. */
 export class ServedReferenceState extends ReferenceState {
@@ -79,4 +79,26 @@ export class ServedReferenceState extends ReferenceState {
   #deleteAll(isDeleted: (name: string) => boolean): void {
     for (const name of [...this.values.keys()].filter(isDeleted).sort()) this.put(name, undefined);
   }
+}
+
+/** A write to the register `name`, or with the value undefined its deletion. */
+export type ReferenceChange = {
+  readonly index: number;
+  readonly name: string;
+  readonly value: Json | undefined;
+};
+
+/** Lists all changes of the committed log, in order. */
+export function listChanges(committed: Reference): readonly ReferenceChange[] {
+  const changes: ReferenceChange[] = [];
+  let index = 1;
+  class RecordingState extends ServedReferenceState {
+    protected override put(name: string, value: Json | undefined): void {
+      changes.push({ index, name, value });
+      super.put(name, value);
+    }
+  }
+  const state = new RecordingState();
+  for (; index <= committed.length; index += 1) state.apply(committed.entryAt(index)!);
+  return changes;
 }
