@@ -16,8 +16,7 @@ export class FieldValues {
     if (!byIdentity.has(value)) {
       const text = serializeExactly(value);
       this.characters += text.length;
-      if (!byText.has(text)) byText.set(text, byText.size);
-      byIdentity.set(value, byText.get(text)!);
+      byIdentity.set(value, byText.getOrInsert(text, byText.size));
     }
     return byIdentity.get(value)!;
   }

@@ -10,7 +10,7 @@ import { afterIdleStep, pendingOf, type StepRecord, timerOf } from './pending.ts
 import { isOpen, listSendable } from './runner.ts';
 import type { Search } from './search.ts';
 import type { Stepper } from './timed-visit.ts';
-import type { Visit } from './visit.ts';
+import { follow, type Visit } from './visit.ts';
 
 /** A state of the machine, with its running timers and its children, but without their times. */
 export type Vertex = {
@@ -74,13 +74,7 @@ export class Graph {
       const handled = new Set(listSendable(model, from.state, 'handled').map(({ type }) => type));
       const possible = listSendable(model, from.state, 'any');
       for (const event of possible.filter(({ type }) => !handled.has(type))) {
-        const visit = {
-          ...from,
-          depth: from.depth + 1,
-          via: { from, event, possible },
-          taken: [],
-          refused: [],
-        };
+        const visit = { ...from, ...follow(from, event, possible), taken: [], refused: [] };
         this.#connect(vertex, vertex, visit);
       }
     }

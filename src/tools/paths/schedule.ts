@@ -74,7 +74,7 @@ function listConstraints(visits: readonly (Visit | Reading)[]): Constraint[] {
       );
     if (!('state' in visit)) break;
     previous = running;
-    running = advance(running, visit.state, step);
+    running = advanceTimers(running, visit.state, (delayMs) => ({ step, delayMs }));
     const next = visits[step + 1]?.via;
     const endsTick = fired !== undefined && (next?.isLate || !running.has(timerOf(next?.event) ?? ''));
     if (endsTick) for (const timer of running.values()) precede(timer, 1);
@@ -82,13 +82,18 @@ function listConstraints(visits: readonly (Visit | Reading)[]): Constraint[] {
   return constraints;
 }
 
-/** The running timers after a step. */
-function advance(before: ReadonlyMap<string, StartedTimer>, state: AnyMachineSnapshot, step: number) {
+/** The running timers after a step, in the order of their starts. @param describe gives the entry of a new one */
+export function advanceTimers<T>(
+  before: ReadonlyMap<string, T>,
+  state: AnyMachineSnapshot,
+  describe: (delayMs: number) => T,
+): Map<string, T> {
   const timers = new Map(before);
   for (const { id, delayMs } of pendingOf(state).last.timers) {
     timers.delete(id);
-    timers.set(id, { step, delayMs });
+    timers.set(id, describe(delayMs));
   }
   const ids = listRunningTimers(state);
-  return new Map([...timers].filter(([id]) => ids.includes(id)));
+  for (const id of timers.keys()) if (!ids.includes(id)) timers.delete(id);
+  return timers;
 }

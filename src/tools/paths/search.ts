@@ -21,7 +21,7 @@ import { type Pending, pendingOf, timerOf, withPending } from './pending.ts';
 import { isRecorded, occasionOf, type Runner, type Trace } from './runner.ts';
 import { isOwnChart } from './stepper.ts';
 import type { Timers } from './timers.ts';
-import { listStepsTo, type Step, type Visit } from './visit.ts';
+import { follow, listStepsTo, type Step, type Visit } from './visit.ts';
 
 /** A fault of the machine, and the shortest path to it. */
 export type Failure = {
@@ -405,10 +405,6 @@ function refuseClock(): never {
   throw new TypeError(
     'toState reads a clock, but may depend only on the state; to find the time at which a condition holds, give its opposite in `invariants`',
   );
-}
-
-function follow(from: Visit, event: AnyEventObject, possible: readonly AnyEventObject[]): Step {
-  return { input: from.input, depth: from.depth + 1, via: { from, event, possible } };
 }
 
 function idsOf(items: readonly { readonly id: string }[]): string {

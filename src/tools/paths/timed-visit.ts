@@ -5,8 +5,8 @@ import { listChildren } from './children.ts';
 import type { AnyModel } from './model.ts';
 import { createTimerEvent, pendingOf, timerOf, withTime } from './pending.ts';
 import type { Runner, Trigger } from './runner.ts';
-import { listRunningTimers } from './schedule.ts';
-import { listStepsTo, type Step, type Visit } from './visit.ts';
+import { advanceTimers } from './schedule.ts';
+import { follow, listStepsTo, type Step, type Visit } from './visit.ts';
 
 /** Ends a wait in which a short timer repeats. */
 export const MAX_TIMERS_PER_WAIT = 10_000;
@@ -51,9 +51,8 @@ export class TimedVisit {
 
   /** @param seed of the step's random numbers; by default, they are those of a search @throws ImpossibleStep */
   send(event: AnyEventObject, possible: readonly AnyEventObject[] = [], seed?: number): TimedVisit {
-    const { input, depth, state } = this.visit;
-    const step = { input, depth: depth + 1, via: { from: this.visit, event, possible } };
-    return this.#take(step, { state, event: withTime(event, this.nowMs, seed) });
+    const step = follow(this.visit, event, possible);
+    return this.#take(step, { state: this.visit.state, event: withTime(event, this.nowMs, seed) });
   }
 
   /** A new start at this time, without the timers of the old one. @throws ImpossibleStep */
@@ -92,14 +91,7 @@ export class TimedVisit {
   }
 
   #after(visit: Visit): TimedVisit {
-    const { state } = visit;
-    const dueMs = new Map(this.dueMs);
-    for (const { id, delayMs } of pendingOf(state).last.timers) {
-      dueMs.delete(id);
-      dueMs.set(id, this.nowMs + delayMs);
-    }
-    const running = listRunningTimers(state);
-    for (const id of dueMs.keys()) if (!running.includes(id)) dueMs.delete(id);
+    const dueMs = advanceTimers(this.dueMs, visit.state, (delayMs) => this.nowMs + delayMs);
     return new TimedVisit(this.#runner, visit, this.nowMs, dueMs);
   }
 

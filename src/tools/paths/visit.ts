@@ -39,6 +39,11 @@ export type Visit = Step & {
   readonly timing: 'settled' | 'mid-tick' | 'undrivable';
 };
 
+/** The step that takes an event after a visit. */
+export function follow(from: Visit, event: AnyEventObject, possible: readonly AnyEventObject[]): Step {
+  return { input: from.input, depth: from.depth + 1, via: { from, event, possible } };
+}
+
 /** The steps of a path in order, beginning with its start. */
 export function listStepsTo<Last extends Step>(last: Last): (Last | Visit)[] {
   const steps: (Last | Visit)[] = [last];
