@@ -27,7 +27,7 @@ export type Cluster = {
 };
 
 /** The paths by their nodes or clients, and what the runs could not do, as entries of `uncovered`. */
-export type ClusterPaths = { readonly paths: Map<string, TestPath[]>; readonly leftOut: Set<string> };
+type ClusterPaths = { readonly paths: Map<string, TestPath[]>; readonly leftOut: Set<string> };
 
 /** The lengths of runs, and their shares of all steps. Some protocols end soon, and others need long to get going. */
 const RUNS = [

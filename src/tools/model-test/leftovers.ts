@@ -1,6 +1,7 @@
 import { durationText } from '../../core/runtime/introspection/labels.ts';
 import { messageOf } from '../../core/util/format.ts';
 import { inWords } from '../../core/util/usage.ts';
+import { shorten } from '../paths/advice.ts';
 import type { Calls } from './calls.ts';
 import type { RealWork } from './real-work.ts';
 import { moveTimer, type Timer, VirtualTime } from './virtual-time.ts';
@@ -95,9 +96,7 @@ export class Leftovers {
   /** A paragraph for the report; empty if no timer was left. */
   describe(hasStop: boolean): string {
     if (this.#names.size === 0) return '';
-    const names = [...this.#names];
-    const more = names.length > MAX_LISTED ? [`${names.length - MAX_LISTED} more`] : [];
-    const list = inWords([...names.slice(0, MAX_LISTED), ...more], 'and');
+    const list = inWords(shorten([...this.#names], MAX_LISTED), 'and');
     return hasStop
       ? `These timers are still pending after \`stop\`: ${list}.`
       : `These timers are still pending at the end of a path: ${list}. To test that the implementation cancels them, give \`stop\`.`;

@@ -10,7 +10,7 @@ import {
 } from '../paths/protocol-model.ts';
 import { createMachineRunner, isOpen } from '../paths/runner.ts';
 import { ClusterClients } from './cluster-clients.ts';
-import { type ClusterPaths, runCluster } from './cluster-run.ts';
+import { runCluster } from './cluster-run.ts';
 import { type AnyHarness, type SplitOptions, toTestModel } from './options.ts';
 import type { Subject, TestPath } from './test-path.ts';
 
@@ -92,10 +92,7 @@ export function planProtocolTest({ examples, harness, canSend }: SplitOptions): 
   const subjectOf = (name: string) => (nodes.includes(name) || protocol.client ? describe(name) : null);
   const { maxSteps } = harness;
   const runSteps = isFree ? (maxSteps === undefined ? USUAL_STEPS.runs : Math.floor(maxSteps / 2)) : 0;
-  const { paths, leftOut }: ClusterPaths = runCluster(
-    { ...protocol, nodes, restartable, clients, subjectOf },
-    runSteps,
-  );
+  const { paths, leftOut } = runCluster({ ...protocol, nodes, restartable, clients, subjectOf }, runSteps);
 
   const typical = listTypical(protocol, nodes);
   const toured = [...new Set([first, ...typical])].filter(isTested);

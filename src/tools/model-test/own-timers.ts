@@ -1,3 +1,4 @@
+import { sum } from 'd3-array';
 import { durationText } from '../../core/runtime/introspection/labels.ts';
 import { stateText } from '../../core/runtime/plain-data.ts';
 import { asObject } from '../../core/util/containers.ts';
@@ -84,10 +85,8 @@ export class OwnTimers {
     this.#areAllPlannedTaken = true;
     for (const end of planned) yield* this.#insertWaits(end);
     const taken = new Map<TestPath, Set<number>>();
-    let left = Math.max(
-      MIN_LATER_STEPS,
-      planned.reduce((sum, { length }) => sum + length, 0),
-    );
+    const plannedSteps = sum(planned, ({ length }) => length);
+    let left = Math.max(MIN_LATER_STEPS, plannedSteps);
     // The short waits come first, because they show which timeouts repeat.
     const rankOf = (one: Sighting) => (one.isBasic ? Number(!isShort(one)) : 2);
     for (const rank of [0, 1, 2])

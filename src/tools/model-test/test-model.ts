@@ -62,13 +62,7 @@ export function testModel<M extends AnyStateMachine, App = AnyActor>(
 export async function testModel(options: unknown): Promise<ModelTestResult> {
   const split = splitOptions(options);
   const { steps } = split.harness;
-  const result = await (steps
-    ? testSteps(
-        inModel(() => toTestModel(split)),
-        split.harness,
-        steps,
-      )
-    : testPlan(split));
+  const result = await (steps ? testSteps(split, steps) : testPlan(split));
   requireSteps(result);
   return result;
 }
@@ -82,11 +76,9 @@ async function testPlan(split: SplitOptions): Promise<ModelTestResult> {
   return joinResults(results, leftOut);
 }
 
-async function testSteps(
-  model: SearchModel,
-  harness: AnyHarness,
-  steps: readonly GivenStep[],
-): Promise<ModelTestResult> {
+async function testSteps(split: SplitOptions, steps: readonly GivenStep[]): Promise<ModelTestResult> {
+  const { harness } = split;
+  const model = inModel(() => toTestModel(split));
   await using run = new TestRun();
   const paths = inModel(() => takeSteps({ model, runner: createMachineRunner(model) }, steps));
   checkRoutes(harness, model, paths);

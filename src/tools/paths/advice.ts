@@ -83,10 +83,8 @@ export function formatReport(exploration: Exploration, gaps: Gaps, plans: readon
 const FIXED_RANDOMNESS =
   'Not checked: the invariants with other values of Math.random(). To try others, pass them in events, or check a scenario.';
 
-export function shorten(items: readonly string[]): readonly string[] {
-  return items.length > MAX_LISTED
-    ? [...items.slice(0, MAX_LISTED), `${items.length - MAX_LISTED} more`]
-    : items;
+export function shorten(items: readonly string[], most = MAX_LISTED): readonly string[] {
+  return items.length > most ? [...items.slice(0, most), `${items.length - most} more`] : items;
 }
 
 function formatFailure(search: Search, { text, step, cause, atMs }: Failure): string {
