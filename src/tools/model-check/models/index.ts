@@ -31,23 +31,13 @@ export type Protocol = {
   readonly searches: readonly ProtocolSearch[];
 };
 
-function defineProtocol<const N extends string>(
-  name: string,
-  purpose: string,
-  limits: { readonly [name in N]: ProtocolLimit },
-  modelOf: (limits: { readonly [name in N]: number }) => Model<never, never, never>,
-  searches: readonly ProtocolSearch[] = [],
-): Protocol {
-  return { name, purpose, limits, modelOf: modelOf as never, searches };
-}
-
 const nodeLimit = (usual: number, most: number) => ({ least: 1, usual, most, help: 'number of nodes' });
 
 export const PROTOCOLS: readonly Protocol[] = [
-  defineProtocol(
-    'raft',
-    'elections, log, commits and reads of a Raft cluster',
-    {
+  {
+    name: 'raft',
+    purpose: 'elections, log, commits and reads of a Raft cluster',
+    limits: {
       nodes: nodeLimit(3, 5),
       deposed: { usual: 0, most: 1, help: 'initial leaders that never learn of their successor' },
       timeouts: { usual: 1, most: 9, help: 'elections that nodes start' },
@@ -63,32 +53,34 @@ export const PROTOCOLS: readonly Protocol[] = [
       changes: { usual: 0, most: 2, help: 'removals of voters by an operator' },
       transfers: { usual: 0, most: 2, help: 'leadership transfers' },
     },
-    raftModel as never,
-    RAFT_SEARCHES.map((search) => ({
+    modelOf: raftModel as never,
+    searches: RAFT_SEARCHES.map((search) => ({
       name: search.name,
       limits: { nodes: 3, ...search.limits },
       createModel: () => createRaftSearch(search) as Model,
     })),
-  ),
-  defineProtocol(
-    'session',
-    'a client that reads its writes at any node',
-    {
+  },
+  {
+    name: 'session',
+    purpose: 'a client that reads its writes at any node',
+    limits: {
       nodes: nodeLimit(3, 5),
       writes: { usual: 2, most: 9, help: 'client writes' },
       reads: { usual: 2, most: 9, help: 'client reads' },
       crashes: { usual: 1, most: 9, help: 'crashes of followers, which lose their memory' },
     },
-    sessionModel as never,
-  ),
-  defineProtocol(
-    'gossip',
-    'the conflict store: no concurrent write is lost, and all nodes agree in the end',
-    {
+    modelOf: sessionModel as never,
+    searches: [],
+  },
+  {
+    name: 'gossip',
+    purpose: 'the conflict store: no concurrent write is lost, and all nodes agree in the end',
+    limits: {
       nodes: nodeLimit(2, 5),
       writes: { usual: 2, most: 9, help: 'client writes' },
       rounds: { usual: 1, most: 9, help: 'anti-entropy rounds' },
     },
-    gossipModel as never,
-  ),
+    modelOf: gossipModel as never,
+    searches: [],
+  },
 ];
