@@ -212,17 +212,14 @@ export class TransitionCache<L, E, S> {
   }
 
   externalEventsOf(shared: number): readonly ExternalStep[] {
-    const cached = this.#externalEvents[shared];
-    if (cached !== undefined) return cached;
-    const found = this.#model
+    this.#externalEvents[shared] ??= this.#model
       .externalEvents(this.shared.values[shared]!)
       .map(({ to, event, shared: after, isCertain = false }) => ({
         event: this.#eventId({ to, event }),
         shared: this.shared.idOf(after, after),
         isCertain,
       }));
-    this.#externalEvents[shared] = found;
-    return found;
+    return this.#externalEvents[shared];
   }
 
   #localId(actor: number, local: L): number {

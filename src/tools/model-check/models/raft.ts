@@ -102,7 +102,7 @@ function createNodeSteps(
   hasSeparateSync: boolean,
   { writeBytes = 1, trailingEntries = 0 }: LogSizes,
 ) {
-  const steppers = steppersOf(machine);
+  const steppers = stepperCache.getOrInsertComputed(machine, createSteppers);
   const [plain] = steppers;
 
   function start(
@@ -241,9 +241,7 @@ const stepperCache = new WeakMap<Machine, Steppers>();
  * When two nodes ask for pre-votes at the same time, their names decide which one goes first. The search tries both, so nodes can
  * swap names, and the result holds for any names.
  */
-function steppersOf(chart: Machine): Steppers {
-  const cached = stepperCache.get(chart);
-  if (cached !== undefined) return cached;
+function createSteppers(chart: Machine): Steppers {
   const machine = createMachineWithStepLimit(configOf(chart), chart);
   const createDeferringStepper = (from: string) =>
     createStepper(
@@ -254,9 +252,7 @@ function steppersOf(chart: Machine): Steppers {
         },
       }) as Machine,
     );
-  const steppers = [createDeferringStepper(''), createDeferringStepper('~')] as const;
-  stepperCache.set(chart, steppers);
-  return steppers;
+  return [createDeferringStepper(''), createDeferringStepper('~')];
 }
 
 /**

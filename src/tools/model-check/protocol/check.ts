@@ -83,9 +83,10 @@ export class ProtocolCheck {
   readonly #budget: Budget;
   /** It is replaced whenever a verdict needs other limits. */
   exploration: Exploration;
+  /** After a search without a violation: a message that circulates for ever, if there is one. */
+  traffic: readonly Judgement[] = [];
   /** Why the search was repeated with room for more copies. */
   #overflow: CutOff | null = null;
-  #traffic: readonly Judgement[] = [];
   #vacuous: readonly Judgement[] | undefined;
 
   constructor(definition: ProtocolDefinition, options: ProtocolCheckOptions) {
@@ -143,11 +144,6 @@ export class ProtocolCheck {
       ...(mayCrash && this.exploration.safety.view.readsDown ? [`--crashes ${crashes}`] : []),
       ...(constraint?.hasReached('within') ? ['"within"'] : []),
     ];
-  }
-
-  /** After a search without a violation: a message that circulates for ever, if there is one. */
-  get traffic(): readonly Judgement[] {
-    return this.#traffic;
   }
 
   /** After a search without a violation: the invariants that seem unable to fail. */
@@ -208,7 +204,7 @@ export class ProtocolCheck {
         'draw fewer in one step; in place of a loop of attempts, choose among the allowed items',
       );
     }
-    this.#traffic = judgeCirculation(this.reactions, this.exploration.workloadChecker);
+    this.traffic = judgeCirculation(this.reactions, this.exploration.workloadChecker);
     const [never] = this.exploration.safety.unmet;
     if (never === undefined) return { type: 'holds' };
     const isPartial = this.sampledValues.length > 0 || this.reachedBounds.length > 0;

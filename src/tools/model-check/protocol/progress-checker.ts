@@ -321,17 +321,14 @@ export class ProgressChecker {
       const beginning = prng.pick(beginnings) as Beginning;
       const transitions: LocalTransition[] = [];
       let step = takeRandomStep(this.#model, beginning.world, prng);
-      for (
-        ;
-        step !== null && transitions.length < RANDOM_RUNS.steps;
-        step = takeRandomStep(this.#model, step.world, prng)
-      ) {
+      while (step !== null && transitions.length < RANDOM_RUNS.steps) {
         if (this.#budget.spent > limit) return null;
         this.#budget.spend(COSTS.move);
         transitions.push(step.transition);
         const { locals, shared } = step.world;
         const sets = locals.map((local) => singletons.of([local]));
         if (this.#findStuck(this.#shapes, sets, shared, limit) !== null) return { beginning, transitions };
+        step = takeRandomStep(this.#model, step.world, prng);
       }
     }
     return null;

@@ -121,10 +121,10 @@ function describeMiss(
   const remark = (text: string) => rows.push({ text });
   const add = (part: readonly TakenStep[]) =>
     rows.push(...foldRepeats(part.map((one) => describeTakenStep(model, one))));
-  for (const receiver of new Set(lost.map(({ dest }) => dest))) {
-    const texts = lost
-      .filter(({ dest }) => dest === receiver)
-      .map((one) => (lost.length > MAX_LOSSES ? `${one.body.type} from ${one.src}` : describeMessage(one)));
+  for (const [receiver, own] of Map.groupBy(lost, ({ dest }) => dest)) {
+    const texts = own.map((one) =>
+      lost.length > MAX_LOSSES ? `${one.body.type} from ${one.src}` : describeMessage(one),
+    );
     remark(`${receiver}  never gets ${texts.join(', ')}`);
   }
   for (const name of miss.away) remark(`${name}  goes down, or is cut off, for good`);
