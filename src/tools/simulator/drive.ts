@@ -162,7 +162,7 @@ export class SimulatedDrive<V> {
     if (this.#writes.size > 0) throw new Error('a commit was requested before the previous one had ended');
     const leave = (outcome: WriteOutcome) => {
       if (outcome === 'torn') return this.#applySome(batch);
-      for (const put of batch) this.#apply(put);
+      for (const [key, value] of batch) this.content.set(key, value);
       return batch.length;
     };
     this.write({ needsSpace: batch.some(([, value]) => value !== null), leave }, done);
@@ -250,15 +250,10 @@ export class SimulatedDrive<V> {
   #applySome(batch: readonly Put<V>[]): number {
     const count = this.prng.below(batch.length + 1);
     for (let i = 0; i < count; i += 1) {
-      const put = batch[i]!;
-      const [key, value] = put;
+      const [key, value] = batch[i]!;
       const isTorn = i === count - 1 && value !== null && this.prng.chance(0.5);
-      this.#apply(isTorn ? [key, this.#records.torn(value, this.prng)] : put);
+      this.content.set(key, isTorn ? this.#records.torn(value, this.prng) : value);
     }
     return count;
-  }
-
-  #apply([key, value]: Put<V>): void {
-    this.content.set(key, value);
   }
 }

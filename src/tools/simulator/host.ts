@@ -416,9 +416,7 @@ export class SimulatedHost implements FaultyNode {
   resume(): void {
     if (!this.#paused) return;
     this.#paused = false;
-    const overdue = this.#overdue;
-    this.#overdue = [];
-    for (const fire of overdue) fire();
+    for (const fire of this.#overdue.splice(0)) fire();
     this.#wake();
   }
 

@@ -175,10 +175,8 @@ export class Network {
 
   #keep(src: string, dest: string, type: string, body: NetworkBody): void {
     if (this.#oldMessages === null) return;
-    const lists = this.#oldMessages.get(dest) ?? new Map<string, OldMessage[]>();
-    const kind = `${src} ${type}`;
-    const list = lists.get(kind) ?? [];
-    if (list.length === 0) this.#oldMessages.set(dest, lists.set(kind, list));
+    const lists = this.#oldMessages.getOrInsertComputed(dest, () => new Map());
+    const list = lists.getOrInsertComputed(`${src} ${type}`, () => []);
     if (list.length === MAX_OLD_MESSAGES) list.splice(MAX_OLD_MESSAGES / 2, 1);
     const resend = (delayMs: number) => {
       this.duplicated += 1;

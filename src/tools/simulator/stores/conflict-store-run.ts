@@ -1,7 +1,6 @@
 import type { Item } from '../../../../machines/conflict-store/items.ts';
 import { itemId } from '../../../../machines/gossip/messages.ts';
 import { includes, type Lineage, NO_LINEAGE } from '../../../../machines/register/lineage.ts';
-import type { LwwEntry } from '../../../../machines/register/lww-entry.ts';
 import { eventOf, read, type Slot, type Versions } from '../../../../machines/register/versions.ts';
 import { invariant } from '../../../../machines/util/assert.ts';
 import { canonical, type Json, sameJson } from '../../../../machines/util/json.ts';
@@ -293,7 +292,7 @@ function isAlive(item: Item): boolean {
   return !isTombstone(item);
 }
 
-type Context = { readonly versions?: Versions; readonly entry?: LwwEntry | null };
+type Context = { readonly versions?: Versions };
 
 /** An acknowledged write or delete, with the data of its reply, which shows which nodes know it. */
 export type Acknowledged = {
