@@ -179,7 +179,8 @@ export class ProtocolRun extends SimulatedRun<object> {
     this.#noteActivity(cause, step);
     this.monitor.observe(id, cause, step, actor);
     this.#failOnViolation();
-    this.#failOnGrowth(id, cause, step, actor);
+    const growth = this.#findGrowth(id, cause, step, actor);
+    if (growth !== null) throw new RunFailure(growth, { kind: 'growth' });
   }
 
   #noteActivity(cause: Cause, { timers, transitions, sent }: NodeStep): void {
@@ -285,24 +286,19 @@ export class ProtocolRun extends SimulatedRun<object> {
     if (violation !== null) throw new RunFailure(violation.text, violation.cause);
   }
 
-  #failOnGrowth(id: string, cause: Cause, step: NodeStep, { timers }: NodeActor): void {
+  #findGrowth(id: string, cause: Cause, step: NodeStep, { timers }: NodeActor): string | null {
     const oversized = findOversized(step, MAX_PER_NODE.values);
-    if (oversized !== null) throw new RunFailure(`${id}: ${oversized}`, { kind: 'growth' });
+    if (oversized !== null) return `${id}: ${oversized}`;
     if (timers.size > MAX_PER_NODE.timers)
-      throw new RunFailure(`${id} has more than ${counted(MAX_PER_NODE.timers, 'running timer')}`, {
-        kind: 'growth',
-      });
+      return `${id} has more than ${counted(MAX_PER_NODE.timers, 'running timer')}`;
     const isCalm = this.#recovery !== null || this.options.nemesis.length === 0;
     const endless =
       isCalm && this.#circulation.observe(cause, step, this.#channels.delayed, this.schedule.nowMs);
-    if (endless) throw new RunFailure(endless, { kind: 'growth' });
+    if (endless) return endless;
     const maxMessages = MAX_PER_NODE.messages * this.options.nodes;
     const [message] = step.sent;
-    if (message === undefined || this.#channels.delayed <= maxMessages) return;
-    throw new RunFailure(
-      `more than ${counted(maxMessages, 'message')} are in flight, and ${id} sends another "${message.body.type}"; forward only what is new`,
-      { kind: 'growth' },
-    );
+    if (message === undefined || this.#channels.delayed <= maxMessages) return null;
+    return `more than ${counted(maxMessages, 'message')} are in flight, and ${id} sends another "${message.body.type}"; forward only what is new`;
   }
 
   /** Whether the load goes on after the faults, to test progress. */
