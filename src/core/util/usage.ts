@@ -55,19 +55,11 @@ export function refuseUnknown(owner: string, given: object, names: readonly stri
     throw new UsageError(`${owner} has no ${noun} "${unknown}"`, `it takes ${inWords(names, 'and')}`);
 }
 
-/**
- * @param listed what the hint lists as allowed, when the caller accepts more than `allowed`
- * @throws UsageError unless `text` is one of `allowed`
- */
-export function oneOf<const T extends string>(
-  option: string,
-  text: string,
-  allowed: readonly T[],
-  listed: readonly string[] = allowed,
-): T {
+/** @throws UsageError unless `text` is one of `allowed` */
+export function oneOf<const T extends string>(option: string, text: string, allowed: readonly T[]): T {
   const found = allowed.find((candidate) => candidate === text);
   if (found !== undefined) return found;
-  throw new UsageError(`${option} is "${text}"`, `it takes ${inWords(listed)}`);
+  throw new UsageError(`${option} is "${text}"`, `it takes ${inWords(allowed)}`);
 }
 
 /** @throws UsageError unless `text` is a number from `min` to `max`, and whole if `whole` is set */

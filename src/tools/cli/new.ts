@@ -4,7 +4,7 @@ import { fromJson } from '../../../machines/util/parse-json.ts';
 import { makeDirectory } from '../../core/platform/make-directory.ts';
 import { packageRoot, packageVersion } from '../../core/platform/package.ts';
 import { shellQuote } from '../../core/util/shell.ts';
-import { isUsageError, UsageError, unwritable } from '../../core/util/usage.ts';
+import { UsageError, writing } from '../../core/util/usage.ts';
 import { choice, command, parse } from './command.ts';
 
 type Files = { readonly [name: string]: string };
@@ -199,7 +199,7 @@ function commandsFor({ source, build }: Language, directory: string): string {
 
 /** @throws UsageError if the directory is not empty, or cannot be written */
 function write(directory: string, files: Files): void {
-  try {
+  const writeFiles = () => {
     if (existsSync(directory) && readdirSync(directory).some((name) => !name.startsWith('.'))) {
       throw new UsageError(`the directory "${directory}" is not empty`, 'choose a new or empty directory');
     }
@@ -207,7 +207,6 @@ function write(directory: string, files: Files): void {
       makeDirectory(dirname(join(directory, name)));
       writeFileSync(join(directory, name), text, { mode: text.startsWith('#!') ? 0o777 : 0o666 });
     }
-  } catch (error) {
-    throw isUsageError(error) ? error : unwritable('the directory', directory, error, 'directory');
-  }
+  };
+  writing('the directory', directory, writeFiles, 'directory');
 }

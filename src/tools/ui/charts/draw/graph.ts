@@ -153,11 +153,10 @@ export function graphOf(part: GraphPart, direction: Direction): ElkNode {
 
   const rows = { ...IN_ROWS, 'elk.rectpacking.widthApproximation.targetWidth': String(part.rowWidth) };
   if (isInRows) return { id: '', layoutOptions: rows, children: [nodeOf(top)] };
-  const beginnings = withInner(top).filter(({ id, initial }) => initial !== null && !done.has(id));
-  const inner = withInner(top).filter((state) => !isInsideOf(done, state));
+  const unplaced = withInner(top).filter((state) => !done.has(state.id) && !isInsideOf(done, state));
   const edges: ElkExtendedEdge[] = [
-    ...beginnings
-      .filter((state) => inner.includes(state))
+    ...unplaced
+      .filter(({ initial }) => initial !== null)
       .map((state) => ({ id: dotOf(state), sources: [dotOf(state)], targets: [state.initialId!] })),
     ...arrows.flatMap(edgesOf),
   ];

@@ -80,10 +80,7 @@ type Job = { readonly chart: ChartModel; readonly isQuick: boolean; readonly lay
 /** Lays out each graph once. Alternatives that differ only in their width limits give the same graph if all texts are short. */
 function cacheLayouts(elk: ELK): LayOut {
   const layouts = new Map<string, Promise<ElkNode>>();
-  return (graph) => {
-    const key = JSON.stringify(graph);
-    return layouts.getOrInsertComputed(key, () => elk.layout(graph));
-  };
+  return (graph) => layouts.getOrInsertComputed(JSON.stringify(graph), () => elk.layout(graph));
 }
 
 function planOf({ isOverview }: ChartModel): Plan {

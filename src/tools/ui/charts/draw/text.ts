@@ -18,6 +18,7 @@ export type TextLine = {
 /** Lines below each other, with their total size in pixels. */
 export type Block = { readonly lines: readonly TextLine[]; readonly width: number; readonly height: number };
 
+/** The font sizes in pixels. */
 const SIZES: { readonly [role in TextRole]: number } = {
   name: 14,
   event: 12,
@@ -32,17 +33,9 @@ const BOLD: ReadonlySet<TextRole> = new Set(['name', 'event']);
 
 export const LINE_HEIGHT = 15;
 
-/** The font size in pixels, and the weight. */
-function fontOf(role: TextRole): { readonly size: number; readonly bold: boolean } {
-  return { size: SIZES[role], bold: BOLD.has(role) };
-}
-
 /** The width of spans on one line, in pixels. */
 export function measure(spans: readonly TextSpan[]): number {
-  return spans.reduce((sum, { role, text }) => {
-    const { size, bold } = fontOf(role);
-    return sum + widthOf(text, size, bold);
-  }, 0);
+  return spans.reduce((sum, { role, text }) => sum + widthOf(text, SIZES[role], BOLD.has(role)), 0);
 }
 
 /**
@@ -92,8 +85,7 @@ export function words(role: TextRole, text: string): TextSpan[][] {
 }
 
 function spaced(word: readonly TextSpan[]): TextSpan[] {
-  const [first, ...rest] = word;
-  return first === undefined ? [] : [{ role: 'mark', text: ' ' }, first, ...rest];
+  return word.length === 0 ? [] : [{ role: 'mark', text: ' ' }, ...word];
 }
 
 /** Combines neighbouring spans of the same style, including the space between them. */
