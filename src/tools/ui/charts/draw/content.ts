@@ -6,17 +6,16 @@ import type {
   StateModel,
   TransitionModel,
 } from '../../../../core/runtime/introspection/model.ts';
+import type { Point } from './geometry.ts';
 import { type Block, balanced, flow, stack, type TextRole, type TextSpan, words } from './text.ts';
 
 /** Arranges the text in the boxes of states and on arrows. */
 
-/** A block of text with its position in a box or label, and the transitions that it describes. */
-export type Placed = {
-  readonly x: number;
-  readonly y: number;
-  readonly block: Block;
-  readonly transitions: readonly TransitionModel[];
-};
+/** A row of a box or label: a block of text, and the transitions that it describes. */
+type Row = { readonly block: Block; readonly transitions: readonly TransitionModel[] };
+
+/** A row with its position. */
+export type Placed = Point & Row;
 
 /** The content of a box. `rules` are the vertical positions of separating lines. */
 export type BoxContent = {
@@ -49,9 +48,6 @@ export const ROLES: { readonly [kind in ActionKind]: TextRole } = {
   'emits effects': 'effect',
   'is not implemented here': 'words',
 };
-
-/** A row of a box, without its position. */
-type Row = { readonly block: Block; readonly transitions: readonly TransitionModel[] };
 
 /** Creates the functions that write the texts of one chart. */
 export function writer({ actions, isOverview }: Pick<ChartModel, 'actions' | 'isOverview'>) {

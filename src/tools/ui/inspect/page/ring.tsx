@@ -1,32 +1,27 @@
 import type { ComponentChildren } from 'preact';
 import type { TraceWorld } from '../../../../core/trace/world.ts';
+import type { Point, Size } from '../../charts/draw/geometry.ts';
 import { tint } from './labels.ts';
 import { isCut, type NodeStatus } from './node-status.ts';
 
 /** The parts of the picture of a cluster, for the live view and for the page of `actorum play`. */
 
-/** A position in the picture, in pixels. */
-export type Place = { readonly x: number; readonly y: number };
-
 /** Where the nodes are. Clients are in the centre. */
 export type Ring = {
   readonly radius: number;
-  readonly centre: Place;
+  readonly centre: Point;
   /** There is no space for working links, roles and logs. */
   readonly isCrowded: boolean;
   /** Each pair of nodes, once. */
   readonly pairs: readonly (readonly [string, string])[];
-  placeOf(name: string): Place;
+  placeOf(name: string): Point;
 };
 
 /** The space for a crown above a node, and for texts and a log below and beside it. */
 const [ABOVE, BELOW, BESIDE] = [34, 60, 72];
 
 /** Places the nodes on an ellipse, the first one at the top. */
-export function ringOf(
-  nodes: readonly string[],
-  { width, height }: { readonly width: number; readonly height: number },
-): Ring {
+export function ringOf(nodes: readonly string[], { width, height }: Size): Ring {
   const isCrowded = nodes.length > 12;
   const radius = Math.min(
     44,
@@ -56,16 +51,16 @@ export function ringOf(
   };
 }
 
-export function between(from: Place, to: Place, share: number): Place {
+export function between(from: Point, to: Point, share: number): Point {
   return { x: from.x + (to.x - from.x) * share, y: from.y + (to.y - from.y) * share };
 }
 
 /** The SVG path through these places. */
-export function pathOf(...places: readonly Place[]): string {
+export function pathOf(...places: readonly Point[]): string {
   return `M${places.map(({ x, y }) => `${x} ${y}`).join('L')}`;
 }
 
-function at({ x, y }: Place): string {
+function at({ x, y }: Point): string {
   return `translate(${x.toFixed(1)} ${y.toFixed(1)})`;
 }
 

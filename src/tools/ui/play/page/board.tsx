@@ -2,6 +2,7 @@ import { useRef, useState } from 'preact/hooks';
 import { lastTerm } from '../../../../../machines/raft/log.ts';
 import type { TraceWorld } from '../../../../core/trace/world.ts';
 import type { SimulatedHost } from '../../../simulator/host.ts';
+import type { Point } from '../../charts/draw/geometry.ts';
 import { useMoves, useSize } from '../../inspect/page/frames.tsx';
 import { isCut, statusesOf } from '../../inspect/page/node-status.ts';
 import { familyOf } from '../../inspect/page/picture.ts';
@@ -10,7 +11,6 @@ import {
   Client,
   MAX_BOXES,
   MAX_LABELS,
-  type Place,
   pathOf,
   type Ring,
   RingLink,
@@ -37,7 +37,7 @@ export function Board(props: Props) {
   const names = [...world.nodes.keys()];
   const ring = ringOf(names, size);
   const isSevered = (a: string, b: string) => isCut(world, a, b) && isCut(world, b, a);
-  const crossedBy = (places: readonly Place[]) =>
+  const crossedBy = (places: readonly Point[]) =>
     ring.pairs.filter(([a, b]) => !isSevered(a, b) && crosses(places, ring.placeOf(a), ring.placeOf(b)));
   const { stroke, handlers } = useStroke((places) =>
     game.play(...crossedBy(places).map(([a, b]) => `cut:${a}:${b}`)),
@@ -202,10 +202,10 @@ function Messages({
 }
 
 /** Follows a mouse, pen or finger that draws. @param done gets the places of the stroke, relative to the element */
-function useStroke(done: (places: readonly Place[]) => void) {
-  const places = useRef<Place[]>([]);
-  const [stroke, show] = useState<readonly Place[]>([]);
-  const set = (next: Place[]) => {
+function useStroke(done: (places: readonly Point[]) => void) {
+  const places = useRef<Point[]>([]);
+  const [stroke, show] = useState<readonly Point[]>([]);
+  const set = (next: Point[]) => {
     places.current = next;
     show(next);
   };
@@ -235,8 +235,8 @@ function useStroke(done: (places: readonly Place[]) => void) {
 }
 
 /** Whether a stroke crosses the line from `a` to `b`. */
-function crosses(stroke: readonly Place[], a: Place, b: Place): boolean {
-  const isLeft = (p: Place, q: Place, r: Place) => (q.x - p.x) * (r.y - p.y) > (q.y - p.y) * (r.x - p.x);
+function crosses(stroke: readonly Point[], a: Point, b: Point): boolean {
+  const isLeft = (p: Point, q: Point, r: Point) => (q.x - p.x) * (r.y - p.y) > (q.y - p.y) * (r.x - p.x);
   return stroke.slice(1).some((to, at) => {
     const from = stroke[at]!;
     return isLeft(a, b, from) !== isLeft(a, b, to) && isLeft(from, to, a) !== isLeft(from, to, b);
