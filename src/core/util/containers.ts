@@ -12,7 +12,7 @@ export function createEmpty(value: object): object | null {
 }
 
 /** Sets a field, even one with the name `__proto__`. */
-export function define(object: object, name: string, value: unknown, enumerable = true): void {
+export function define(object: object, name: PropertyKey, value: unknown, enumerable = true): void {
   Object.defineProperty(object, name, { value, enumerable, writable: true, configurable: true });
 }
 

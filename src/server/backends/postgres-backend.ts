@@ -1,4 +1,3 @@
-import { ERROR } from '../../../machines/error-codes.ts';
 import { addResource, type OpenBackend, type RouteContext } from '../http/route-context.ts';
 import { addActorRoutes } from '../routes/actor-routes.ts';
 import { addBackupRoutes } from '../routes/backup-routes.ts';
@@ -10,7 +9,7 @@ import { asUnavailable, openReads } from '../stores/postgres/reads.ts';
 import { PARTITIONS } from '../stores/postgres/rows.ts';
 import { StepStreams } from '../stores/postgres/streams.ts';
 import type { Topology } from '../stores/postgres/worker.ts';
-import { HttpError, unavailable } from '../util/http-error.ts';
+import { notSupported, unavailable } from '../util/http-error.ts';
 
 /** The parts of a started worker. */
 export type WorkerParts = Parameters<typeof openReads>[2] &
@@ -128,11 +127,7 @@ function addWorkerRoutes(routes: RouteContext, parts: WorkerParts): void {
   addResource(routes, '/status', { GET: () => describeHealth(parts) });
   addResource(routes, '/members', { GET: members });
   const lacking = (what: string) => () => {
-    throw new HttpError(
-      400,
-      ERROR.notSupported,
-      `${what} of the Raft store, and this worker keeps only actors in PostgreSQL`,
-    );
+    throw notSupported(`${what} of the Raft store, and this worker keeps only actors in PostgreSQL`);
   };
   const keys = lacking('keys are a feature');
   for (const url of ['/kv', '/kv/*', '/registers/*', '/txn', '/leases', '/leases/*'])

@@ -1,5 +1,5 @@
 import { EventEmitter } from 'node:events';
-import { isObject } from '../../core/util/containers.ts';
+import { define, isObject } from '../../core/util/containers.ts';
 import { contentOf, hasHiddenState, isBuiltIn, isPlain, kindOf, listFields } from './value-kinds.ts';
 
 /**
@@ -16,15 +16,7 @@ export function copyData<T>(value: T, copies = new Map<unknown, unknown>()): T {
   if (result instanceof Map)
     for (const [key, one] of value as unknown as typeof result) result.set(copy(key), copy(one));
   if (result instanceof Set) for (const one of value as unknown as typeof result) result.add(copy(one));
-  for (const field of listFields(value)) {
-    const property = {
-      value: copy(Reflect.get(value, field)),
-      enumerable: true,
-      writable: true,
-      configurable: true,
-    };
-    Object.defineProperty(result, field, property);
-  }
+  for (const field of listFields(value)) define(result, field, copy(Reflect.get(value, field)));
   return result as T;
 }
 
