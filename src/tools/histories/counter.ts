@@ -1,7 +1,7 @@
 import type { HistoryEvent } from './history.ts';
 import { show } from './json.ts';
-import { invalid, operations, type RecordedOperation } from './operations.ts';
-import { type CheckResult, contradiction, type Evidence, nodeOf, Problems } from './problems.ts';
+import { invalid, nodeOf, operations, type RecordedOperation } from './operations.ts';
+import { type CheckResult, contradiction, type Evidence, Problems } from './problems.ts';
 
 /** The integers from `least` to `most`, inclusive. */
 export type CounterRange = [least: number, most: number];

@@ -1,7 +1,6 @@
 import type { Json } from './history.ts';
 import { canonicalJson, show } from './json.ts';
-import { clientOf, describeFailedWrite, type RecordedOperation } from './operations.ts';
-import { nodeOf } from './problems.ts';
+import { clientOf, describeFailedWrite, nodeOf, type RecordedOperation } from './operations.ts';
 import { INITIAL_PROCESS, isEnabled, NEED, type RegisterStep } from './register.ts';
 import { findLongestOrder } from './search.ts';
 import { shrink } from './shrink.ts';

@@ -138,6 +138,11 @@ export function clientOf({ process, invocation }: Pick<RecordedOperation, 'proce
   return invocation.client === undefined ? `process ${process}` : `client ${invocation.client}`;
 }
 
+/** The name of the node that got the request, or "a node" if the history has none. */
+export function nodeOf({ invocation }: RecordedOperation): string {
+  return invocation.node ?? 'a node';
+}
+
 /** Names the session of an operation at the start of a sentence. */
 export function sessionOf({ invocation: { client, session } }: RecordedOperation): string {
   return client === undefined ? `Session ${show(session)}` : `The session of client ${client}`;

@@ -68,8 +68,3 @@ export function originOf(operation: RecordedOperation, when?: string): string {
   if (when !== undefined) return `${clientOf(operation)}${at}, ${when}${remark}`;
   return `${clientOf(operation)}${at}, ${invocation.timeMs.toFixed(1)} ${end}${remark}, event ${invocation.index}`;
 }
-
-/** The name of the node that got the request, or "a node" if the history has none. */
-export function nodeOf({ invocation }: RecordedOperation): string {
-  return invocation.node ?? 'a node';
-}

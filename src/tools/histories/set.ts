@@ -1,8 +1,8 @@
 import type { Contradiction } from './contradictions.ts';
 import type { HistoryEvent, Json } from './history.ts';
 import { identity, show } from './json.ts';
-import { invalid, operations, type RecordedOperation } from './operations.ts';
-import { type CheckResult, contradiction, type Evidence, nodeOf, Problems } from './problems.ts';
+import { invalid, nodeOf, operations, type RecordedOperation } from './operations.ts';
+import { type CheckResult, contradiction, type Evidence, Problems } from './problems.ts';
 
 export type SetResult = CheckResult & {
   /** The number of elements that clients tried to add. */
