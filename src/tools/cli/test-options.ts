@@ -5,6 +5,7 @@ import { hasLog } from '../../../machines/workloads.ts';
 import type { ProtocolDefinition } from '../../core/maelstrom/protocol/definition.ts';
 import { countMembers, nameNodes } from '../../core/maelstrom/protocol/roles.ts';
 import { SERVICE_NAMES } from '../../core/trace/format.ts';
+import { messageOf } from '../../core/util/format.ts';
 import { concurrencyOption, numberOption, oneOf, refuseOption, UsageError } from '../../core/util/usage.ts';
 import { decodeText, NotUtf8Error } from '../../core/util/utf8.ts';
 import type { Fault } from '../faults/fault.ts';
@@ -256,7 +257,7 @@ function readNames(file: string): string[] {
   try {
     return decodeText(readFileSync(file)).match(/\S+/g) ?? [];
   } catch (error) {
-    const problem = error instanceof NotUtf8Error ? 'is not UTF-8' : 'cannot be read';
+    const problem = error instanceof NotUtf8Error ? 'is not UTF-8' : `cannot be read: ${messageOf(error)}`;
     throw new UsageError(`--nodes-file is "${file}", which ${problem}`, 'it takes a file of node names');
   }
 }

@@ -93,7 +93,7 @@ test.each([
   [['--nodes', 'c1,n1'], '--nodes is "c1,n1"'],
   [['--node-count', '0'], '--node-count is "0"'],
   [['--nodes', 'a,b', '-n', 'a'], 'the nodes are "a,b,a"'],
-  [['--nodes-file', '/does/not/exist'], '--nodes-file is'],
+  [['--nodes-file', '/does/not/exist'], '--nodes-file is "/does/not/exist", which cannot be read: ENOENT'],
   [['--test-count', '0'], '--test-count is "0"'],
   [['--test-count', '2', '--inspect'], 'show one run'],
   [['p.ts', 'stray'], 'unexpected argument "stray"'],
