@@ -50,6 +50,7 @@ export function isActive(actor: AnyActor): boolean {
 export function toChild(actor: AnyActor): Child {
   const { id, src, logic } = actor;
   const name = typeof src === 'string' && !isInlineSrc(src) ? src : lacksId(actor) ? ANONYMOUS : id;
+  // `toControlled` derives the logic that runs from the user's.
   return { id, name, logic: Object.getPrototypeOf(logic) };
 }
 
