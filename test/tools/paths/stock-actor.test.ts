@@ -121,18 +121,19 @@ it('no path is the beginning of another, although the search has computed one of
   expect(names.filter((name) => names.some((other) => other.startsWith(`${name}, `)))).toEqual([]);
 });
 
-it.runIf(SOAK)('a real path ends no child that a timer of the same moment has stopped', () => {
-  const bytes = Uint8Array.fromBase64(
-    '+9NCi4OA8INWfw7WT5nwFr9e+kyc8qNxMjAvcgMH8iD390lSIRCNgxET6my7rpkvvMH80VdhLO9e5TuyHli2YdOTZJWHLcnCByFq0jVXhMx/wC0HPcXXPIUrSv634ETmKYjaiSwPbJamV2F6rcg09xp2j72RM/H0gGZSOCQFTzhq5L1OiN0KPLERUzG2bZrMHq0RYpKaElG5R8/zw2R2oQfQHk5Km8RXxd1fgyooxR2FoFhsJTb6Uc697hUNDbSusHETTLzi+rV32hiRZ4kYf+co9OALHGnZNioRECrqwhgBHRpn0B9dBaeVn8vbFZuL2cA6lO6L428DFQdt5wQ+FDdOpJLPT/DyAdnLk4MvMGKZd7K5JWj2qto3aAQ36yUkTCjrMJsnr4FYPCUehuiMM8km9gF5sdKKLa5jrhjd+yEehJIOl512mIHSIIhWyaU1KcMSDfOXVVbo+FxShCouw3gwUJA0+LJVRunLT6UjL91CEswQDSIB8nAV2IsqcQ2omG8eNC3XNrBH3duY6cKuUjoJkkwE2nhG+WeR2nVgIL7YQTNs0MED',
-  );
-  const machine = randomActor(new Tape(bytes), 1);
-  const paths = findPaths(machine, true, () => {}).filter((path) => path.kind === 'real');
-  expect(paths.length).toBeGreaterThan(5);
-  for (const path of paths) {
-    const clock = createClock();
-    withReadings(clock.read, () => withoutConsole(() => replay(machine, path, clock)));
-  }
-});
+if (SOAK)
+  it('a real path ends no child that a timer of the same moment has stopped', () => {
+    const bytes = Uint8Array.fromBase64(
+      '+9NCi4OA8INWfw7WT5nwFr9e+kyc8qNxMjAvcgMH8iD390lSIRCNgxET6my7rpkvvMH80VdhLO9e5TuyHli2YdOTZJWHLcnCByFq0jVXhMx/wC0HPcXXPIUrSv634ETmKYjaiSwPbJamV2F6rcg09xp2j72RM/H0gGZSOCQFTzhq5L1OiN0KPLERUzG2bZrMHq0RYpKaElG5R8/zw2R2oQfQHk5Km8RXxd1fgyooxR2FoFhsJTb6Uc697hUNDbSusHETTLzi+rV32hiRZ4kYf+co9OALHGnZNioRECrqwhgBHRpn0B9dBaeVn8vbFZuL2cA6lO6L428DFQdt5wQ+FDdOpJLPT/DyAdnLk4MvMGKZd7K5JWj2qto3aAQ36yUkTCjrMJsnr4FYPCUehuiMM8km9gF5sdKKLa5jrhjd+yEehJIOl512mIHSIIhWyaU1KcMSDfOXVVbo+FxShCouw3gwUJA0+LJVRunLT6UjL91CEswQDSIB8nAV2IsqcQ2omG8eNC3XNrBH3duY6cKuUjoJkkwE2nhG+WeR2nVgIL7YQTNs0MED',
+    );
+    const machine = randomActor(new Tape(bytes), 1);
+    const paths = findPaths(machine, true, () => {}).filter((path) => path.kind === 'real');
+    expect(paths.length).toBeGreaterThan(5);
+    for (const path of paths) {
+      const clock = createClock();
+      withReadings(clock.read, () => withoutConsole(() => replay(machine, path, clock)));
+    }
+  });
 
 /** `MACHINES=5000` runs a campaign. */
 const MACHINES = Number(process.env.MACHINES ?? (SOAK ? 100 * MORE : 40));
