@@ -39,6 +39,9 @@ const FIRST = [
   /\/(installed-package|client-package|nodes|actors|durable|large-actors|sandbox|charts|test|page)(\.e2e)?\.test\.ts$/,
   /\/(readme|first-node-starts-a-second-cluster|conflict-store|hostile-actors|ready-before-catching-up)(\.e2e)?\.test\.ts$/,
   /\/(commands|indexes|full-disk|backup|mistakes|tcp|faults|deploys?|pages|draw|large)(\.e2e)?\.test\.ts$/,
+  // Vitest starts the smallest files last, and these take long for their size.
+  /\/(real-subjects|stores|edited-chart-[\w-]+)\.e2e\.test\.ts$/,
+  /\/(conflict-store-outgrows-its-heap|backlog-never-loads-over-a-slow-link)\.test\.ts$/,
 ];
 
 class LongestFirst extends BaseSequencer {
